@@ -21,7 +21,7 @@ import (
 
 // endStale ends connections to controllers that have died, until ctx ends.
 func (a *Agent) endStale(ctx context.Context) {
-	o := stale.Options{Own: a.Config.Address, Peers: a.others(), Connections: stale.Kernel{Host: a.Host, Agents: model.PortAgent, Rings: model.PortsCorosync}, Log: a.Log, VIP: a.vip,
+	o := stale.Options{Own: a.Config.Address, Peers: a.others(), Connections: stale.Kernel{Host: a.Host, Agents: model.PortAgent, Brokers: model.PortRabbitMQDist, Rings: model.PortsCorosync}, Log: a.Log, VIP: a.vip,
 		Absent: a.passOver, Third: a.askThird, DeadAfter: a.deadAfter, Missed: a.askMissed, Acquainted: a.acquainted, Aside: a.standAside, Contested: a.aside.contest, Ears: &a.ears}
 	var evicting sync.WaitGroup
 	defer evicting.Wait()

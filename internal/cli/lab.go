@@ -39,7 +39,7 @@ after 'nines lab down'. It needs root.`,
 	cmd.AddCommand(
 		newLabUpCommand(name, deploy), newLabDownCommand(name), newLabStatusCommand(name),
 		newLabSSHCommand(name), newLabPowerCommand(name), newLabReinstallCommand(name), newLabCableCommand(name), newLabBMCCommand(name), newLabCutCommand(name), newLabIsolateCommand(name),
-		newLabLossCommand(name), newLabClaimCommand(name), newLabHealCommand(name), newLabExecCommand(name), newLabServeCommand(name),
+		newLabLossCommand(name), newLabPauseCommand(name), newLabClaimCommand(name), newLabHealCommand(name), newLabExecCommand(name), newLabServeCommand(name),
 	)
 	return cmd
 }

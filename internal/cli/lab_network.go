@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -60,6 +61,22 @@ func newLabLossCommand(name *string) *cobra.Command {
 			return fmt.Errorf("%q is not a percentage: a whole number from 0 to 100", args[1])
 		}
 		return l.LosePackets(ctx, args[0], percent)
+	})
+}
+
+func newLabPauseCommand(name *string) *cobra.Command {
+	return onLab(name, &cobra.Command{
+		Use:     "pause NODE DURATION",
+		Short:   "Have a machine stand still for a while, as a virtual one does for a snapshot",
+		Long:    "None of its programs runs and its kernel answers nothing; then it goes on. What is sent to it meanwhile is lost.",
+		Example: "  nines lab pause ctl1 300ms",
+		Args:    cobra.ExactArgs(2),
+	}, func(ctx context.Context, l *lab.Lab, args []string) error {
+		length, err := time.ParseDuration(args[1])
+		if err != nil {
+			return fmt.Errorf("%q is not a duration: a number with its unit, as 300ms or 5s", args[1])
+		}
+		return l.Pause(ctx, args[0], length)
 	})
 }
 

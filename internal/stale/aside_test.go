@@ -43,6 +43,7 @@ func (n *trioNode) Close(_ context.Context, a netip.Addr) error {
 	n.closed = append(n.closed, a)
 	return nil
 }
+func (n *trioNode) Dismiss(context.Context, netip.Addr) error { return nil }
 func (n *trioNode) Abandon(context.Context, netip.Addr) error { return nil }
 func (n *trioNode) Refuse(_ context.Context, r Refusal) error {
 	n.dead = r

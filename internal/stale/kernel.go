@@ -14,6 +14,8 @@ type Kernel struct {
 	Host host.Host
 	// Agents is the port that agents speak to each other at.
 	Agents uint16
+	// Brokers is the port that members of the broker speak to each other at.
+	Brokers uint16
 	// Rings are the ports of Corosync's links (UDP).
 	Rings []uint16
 }
@@ -21,6 +23,13 @@ type Kernel struct {
 // Close implements Connections. The program at this end is told "connection aborted" at once (SOCK_DESTROY).
 func (k Kernel) Close(ctx context.Context, remote netip.Addr) error {
 	_, err := k.Host.Run(ctx, host.Cmd{Args: []string{"ss", "--kill", "--tcp", "--no-header", "dst", remote.String()}})
+	return err
+}
+
+// Dismiss implements Connections.
+func (k Kernel) Dismiss(ctx context.Context, remote netip.Addr) error {
+	which := fmt.Sprintf("dst %s and not ( sport = :%[2]d or dport = :%[2]d or sport = :%[3]d or dport = :%[3]d )", remote, k.Agents, k.Brokers)
+	_, err := k.Host.Run(ctx, host.Cmd{Args: []string{"ss", "--kill", "--tcp", "--no-header", which}})
 	return err
 }
 
@@ -44,14 +53,14 @@ const anew = "table " + table + "\ndelete table " + table + "\n"
 
 // rules are the lines for nft.
 func rules(r Refusal, k Kernel) string {
-	if len(r.Dead)+len(r.Avoided) == 0 {
+	if len(r.Dead)+len(r.Dismissed)+len(r.Avoided) == 0 {
 		return anew
 	}
-	return anew + "table " + table + " {\n" + sets(r, k.Rings) + fmt.Sprintf(chains, k.Agents) + "}\n"
+	return anew + "table " + table + " {\n" + sets(r, k.Rings) + fmt.Sprintf(chains, k.Agents, k.Brokers) + "}\n"
 }
 
-// chains refuse what the sets name. %d is the port of the agents, which go on speaking to each other. A reset is let through: it tells the
-// other side at once what else it would wait for.
+// chains refuse what the sets name. The ports are those of the agents, which go on speaking to each other, and of the brokers. A reset is let
+// through: it tells the other side at once what else it would wait for.
 const chains = `	chain output {
 		type filter hook output priority filter; policy accept;
 		tcp flags & rst == rst accept
@@ -62,6 +71,10 @@ const chains = `	chain output {
 		tcp dport %[1]d accept
 		meta l4proto tcp ip daddr @avoided4 reject with tcp reset
 		meta l4proto tcp ip6 daddr @avoided6 reject with tcp reset
+		tcp sport %[2]d accept
+		tcp dport %[2]d accept
+		meta l4proto tcp ip daddr @dismissed4 reject with tcp reset
+		meta l4proto tcp ip6 daddr @dismissed6 reject with tcp reset
 	}
 	chain input {
 		type filter hook input priority filter; policy accept;
@@ -98,6 +111,7 @@ func sets(r Refusal, rings []uint16) string {
 		set(name+"6", "ipv6_addr", v6)
 	}
 	addresses("dead", r.Dead)
+	addresses("dismissed", r.Dismissed)
 	addresses("avoided", r.Avoided)
 	var ports []string
 	if len(r.Avoided) > 0 {

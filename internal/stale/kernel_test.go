@@ -112,6 +112,7 @@ func testNode(t *testing.T) {
 	time.Sleep(3 * every)
 	dial(t, peerAddress).Close()
 	testAvoided(t, peer)
+	testDismissed(t)
 
 	waiting = await(dial(t, vipAddress))
 	// The kernel forgets a neighbour and asks for it again: no move.
@@ -153,6 +154,27 @@ func testNode(t *testing.T) {
 	}
 	if t.Failed() {
 		t.Log(log.String())
+	}
+}
+
+// testDismissed: clients lose a dismissed peer, agents and brokers do not.
+func testDismissed(t *testing.T) {
+	remote := netip.MustParseAddr(peerAddress)
+	for whose, k := range map[string]Kernel{"client": {Agents: 8, Brokers: 9}, "agent": {Agents: port, Brokers: 9}, "broker": {Agents: 8, Brokers: port}} {
+		k.Host = host.NewLinux(slog.New(slog.DiscardHandler))
+		open := dial(t, peerAddress)
+		check(t, k.Refuse(t.Context(), Refusal{Dismissed: []netip.Addr{remote}, Held: held}))
+		check(t, k.Dismiss(t.Context(), remote))
+		_, closed := open.Write([]byte{0})
+		open.Close()
+		another, refused := net.DialTimeout("tcp", fmt.Sprintf("%s:%d", peerAddress, port), 5*time.Second)
+		if refused == nil {
+			another.Close()
+		}
+		if lost := whose == "client"; lost != (closed != nil) || lost != (refused != nil) {
+			t.Errorf("%s: its connection: %v, a new one: %v", whose, closed, refused)
+		}
+		check(t, k.Refuse(t.Context(), Refusal{}))
 	}
 }
 

@@ -186,6 +186,8 @@ func (u untouched) Close(context.Context, netip.Addr) error {
 	return nil
 }
 
+func (u untouched) Dismiss(ctx context.Context, remote netip.Addr) error { return u.Close(ctx, remote) }
+
 func (u untouched) Refuse(context.Context, Refusal) error {
 	u.t.Error("connections are refused")
 	return nil

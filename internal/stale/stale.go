@@ -8,7 +8,7 @@
 //     connections are closed, and new ones are refused at once, until it answers again;
 //   - a controller that this node does not hear, but a third controller does: the network between the two is broken, and no
 //     machine. Quorums do not know such a state, so one of the two stands aside, Corosync's datagrams included: see aside.go;
-//   - a controller that no other one hears, much sooner: what waits for it is told that it is dead. See verdict.go;
+//   - a controller that no other one hears, much sooner: what waits for it is told that it is dead, and clients lose their connections to it. See verdict.go;
 //   - the virtual address that moves to another machine, which knows none of the connections made before. Most often it
 //     moves because a machine died: the new holder asks at once which others are still there, and sends no requests to the others.
 //
@@ -20,6 +20,7 @@ package stale
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -77,6 +78,8 @@ type Options struct {
 type Connections interface {
 	// Close closes all to a remote address.
 	Close(ctx context.Context, remote netip.Addr) error
+	// Dismiss closes all to a remote address but those between agents and between brokers.
+	Dismiss(ctx context.Context, remote netip.Addr) error
 	// Abandon closes those that are still being opened to a remote address.
 	Abandon(ctx context.Context, remote netip.Addr) error
 	// Refuse has new ones, and whatever is still sent, refused at once, for these addresses and no others, and for as
@@ -88,7 +91,9 @@ type Connections interface {
 type Refusal struct {
 	// Dead do not hear this node anyway.
 	Dead []netip.Addr
-	// Avoided do; they too are refused at once when they begin. Only agents go on speaking to each other. With any peer
+	// Dismissed are dead by the word of all, and may only have paused. Agents and brokers still wait for them.
+	Dismissed []netip.Addr
+	// Avoided hear it; they too are refused at once when they begin. Only agents go on speaking to each other. With any peer
 	// avoided, Corosync hears no other and is not heard.
 	Avoided []netip.Addr
 	Held    time.Duration
@@ -118,6 +123,7 @@ func Run(ctx context.Context, o Options) error {
 		w.endContest("this agent ends")
 		w.partial = newPartial(o.Own)
 		w.silence = newSilence(nil)
+		clear(w.verdicts)
 		if w.unheard.IsValid() {
 			w.comeBack(last, "this agent ends")
 		} else {
@@ -198,7 +204,7 @@ func newWatch(o Options, askOne func(netip.Addr)) *watch {
 func (w *watch) answered(ctx context.Context, a answer) {
 	peer, now := a.peer, time.Now()
 	w.Ears.answered(peer, a.asked)
-	w.reprieve(a)
+	reprieved := w.reprieve(a)
 	if !w.owed() {
 		w.overdue = nil
 	}
@@ -213,7 +219,7 @@ func (w *watch) answered(ctx context.Context, a answer) {
 	} else if w.heardAgain.IsZero() {
 		w.heardAgain = now
 	}
-	if returned {
+	if returned || reprieved {
 		w.Log.Info("answers again: connections to it are no longer refused", "peer", peer)
 		w.refuse(ctx)
 	}
@@ -268,7 +274,7 @@ func (w *watch) closeTo(ctx context.Context, remote netip.Addr, why string) {
 
 func (w *watch) refuse(ctx context.Context) {
 	w.renewed = time.Now()
-	r := Refusal{Dead: w.silence.dead(), Held: held}
+	r := Refusal{Dead: w.silence.dead(), Dismissed: slices.SortedFunc(maps.Keys(w.verdicts), netip.Addr.Compare), Held: held}
 	if w.unheard.IsValid() {
 		w.Aside(w.unheard)
 		for _, p := range w.Peers {

@@ -120,12 +120,25 @@ func (w *watch) conclude(ctx context.Context, f finding) {
 	w.Dead(f.about)
 	w.silence.fell[f.about] = true // there is no need for a roll call
 	w.passOver(ctx, []netip.Addr{f.about})
+	w.dismiss(ctx, f.about)
 }
 
-// reprieve takes the verdict about a peer back when it answers what it was asked after that.
-func (w *watch) reprieve(a answer) {
-	if at, dead := w.verdicts[a.peer]; dead && a.asked.After(at) {
-		delete(w.verdicts, a.peer)
-		w.Log.Info("it was taken for dead, and answers", "peer", a.peer, "after", time.Since(at).Round(time.Millisecond))
+// dismiss has all clients of a dead peer go on to another one. The brokers keep their connections with each other until it has been silent for longer: one that
+// loses a member which a third still reaches stops itself, so a short pause of one machine could end two brokers of three.
+func (w *watch) dismiss(ctx context.Context, peer netip.Addr) {
+	w.refuse(ctx)
+	if err := w.Connections.Dismiss(ctx, peer); err != nil {
+		w.Log.Warn("cannot close connections", "peer", peer, "err", err)
 	}
+}
+
+// reprieve takes the verdict about a peer back when it answers what it was asked after that, and reports whether it did.
+func (w *watch) reprieve(a answer) bool {
+	at, dead := w.verdicts[a.peer]
+	if !dead || !a.asked.After(at) {
+		return false
+	}
+	delete(w.verdicts, a.peer)
+	w.Log.Info("it was taken for dead, and answers", "peer", a.peer, "after", time.Since(at).Round(time.Millisecond))
+	return true
 }

@@ -36,6 +36,7 @@ type controller struct {
 	address netip.Addr
 	answers chan answer
 	ears    Ears
+	sockets sockets
 
 	off    bool        // it has no power
 	paused bool        // nothing of it runs
@@ -58,7 +59,7 @@ func (s *site) start(ctx context.Context, running *sync.WaitGroup, n int) {
 				peers = append(peers, p.address)
 			}
 		}
-		w := newWatch(Options{Own: c.address, Peers: peers, Ears: &c.ears, Connections: quiet{}, Log: slog.New(slog.NewTextHandler(io.Discard, nil)),
+		w := newWatch(Options{Own: c.address, Peers: peers, Ears: &c.ears, Connections: &c.sockets, Log: slog.New(slog.NewTextHandler(io.Discard, nil)),
 			VIP: func() netip.Addr { return netip.Addr{} }, DeadAfter: func() time.Duration { return s.deadAfter },
 			Missed: func(ctx context.Context, asked, about netip.Addr) (bool, error) {
 				return s.missed(ctx, i, s.index(asked), about)
@@ -178,11 +179,34 @@ func (s *site) dead(by, about int) {
 // noVerdicts is for tests of what each controller does by itself.
 func noVerdicts() time.Duration { return 0 }
 
-type quiet struct{}
+// sockets note what is done to the connections of a controller.
+type sockets struct {
+	mu                 sync.Mutex
+	dismissed, refused []netip.Addr
+}
 
-func (quiet) Close(context.Context, netip.Addr) error   { return nil }
-func (quiet) Abandon(context.Context, netip.Addr) error { return nil }
-func (quiet) Refuse(context.Context, Refusal) error     { return nil }
+func (*sockets) Close(context.Context, netip.Addr) error   { return nil }
+func (*sockets) Abandon(context.Context, netip.Addr) error { return nil }
+
+func (s *sockets) Dismiss(_ context.Context, remote netip.Addr) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dismissed = append(s.dismissed, remote)
+	return nil
+}
+
+func (s *sockets) Refuse(_ context.Context, r Refusal) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refused = r.Dismissed
+	return nil
+}
+
+func (s *sockets) String() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return fmt.Sprintf("closed %v, refused %v", s.dismissed, s.refused)
+}
 
 // onSite runs f where so many controllers have heard each other.
 func onSite(t *testing.T, controllers int, deadAfter time.Duration, f func(s *site)) {
@@ -268,6 +292,23 @@ func TestTheDeadAreKnownSoon(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestClientsLeaveTheDeadUntilItAnswers(t *testing.T) {
+	onSite(t, 3, 200*time.Millisecond, func(s *site) {
+		for _, step := range []struct {
+			paused bool
+			want   string
+		}{{true, "closed [198.18.0.11], refused [198.18.0.11]"}, {false, "closed [198.18.0.11], refused []"}} {
+			s.set(func() { s.nodes[0].paused = step.paused })
+			time.Sleep(3 * every)
+			for _, n := range s.nodes[1:] {
+				if got := n.sockets.String(); got != step.want {
+					t.Errorf("%s: %s, want %s", n.address, got, step.want)
+				}
+			}
+		}
+	})
 }
 
 func TestWithoutATimeNobodyIsDead(t *testing.T) {

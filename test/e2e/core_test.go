@@ -56,6 +56,7 @@ func TestCore(t *testing.T) {
 	long.part(t, cluster, "a machine takes the place of a controller that lost its disk", func(t *testing.T) { replaced(t, cluster) })
 	long.part(t, cluster, "agents survive their upgrade", func(t *testing.T) { upgrade(t, cluster) })
 	long.part(t, cluster, "an upgrade goes on when its CLI is killed", func(t *testing.T) { upgradeUnwatched(t, cluster) })
+	long.part(t, cluster, "only a silent machine is taken for dead", func(t *testing.T) { onlyTheSilentAreDead(t, cluster) })
 	part(t, cluster, "kill -9 of an agent during apply", func(t *testing.T) { killedAgent(t, cluster) })
 
 	if os.Getenv(upEnv) != "" {

@@ -23,7 +23,7 @@ func TestMembers(t *testing.T) {
 			t.Error(out)
 		}
 	})
-	writes := startLedger(t)
+	writes := startLedger(t, "ctl1")
 	part(t, cluster, "one controller becomes three, and the terminal is lost meanwhile", func(t *testing.T) {
 		controllers(t, cluster, 3, 2, 1) // the new ones first: they found nothing
 		serving(t, func() {
@@ -68,12 +68,7 @@ func TestMembers(t *testing.T) {
 		controllers(t, cluster, 1, 3, 4)
 		unchanged(t, cluster)
 	})
-	acknowledged := writes.stop()
-	there := strings.Fields(must(t, time.Minute, "lab", "ssh", "--name", labName, "ctl4", "--", "mariadb -NBe 'select n from ledger.t'"))
-	lost := slices.DeleteFunc(slices.Clone(acknowledged), func(n string) bool { return slices.Contains(there, n) })
-	if len(acknowledged) == 0 || len(lost) > 0 {
-		t.Errorf("%d writes were acknowledged, and a new member lacks %v", len(acknowledged), lost)
-	}
+	writes.keptBy(t, "ctl4")
 }
 
 var (
