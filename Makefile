@@ -72,6 +72,7 @@ test-all:
 # Skipped with one clear line without root or where systemd-nspawn cannot run.
 e2e: build
 	$(if $(filter 0,$(shell id -u)),$(call need,curl,curl))
+	$(if $(filter 0,$(shell id -u)),$(call need,ping,iputils-ping))
 	$(if $(filter 0,$(shell id -u)),$(call need,chromium,--no-install-recommends chromium))
 	$(if $(filter 0,$(shell id -u)),$(call need,certutil,libnss3-tools))
 	NINES=$(CURDIR)/bin/nines NINES_E2E_LAB=$(E2E_LAB) $(GO) run $(GOTESTSUM) --format standard-verbose -- -count=1 -timeout 80m ./test/e2e/...

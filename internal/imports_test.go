@@ -48,6 +48,7 @@ var allowed = map[string]struct {
 	"service/nova":              {"service openstack openstack/storage progress model plan health host secret", "a drain tells how far it is"},
 	"supervise":                 {"quorum", "pure: what agents saw in, decisions out"},
 	"evacuation":                {"health model service", "pure: what agents, BMCs and Nova say in, moves out"},
+	"maintenance":               {"health host progress service/nova", "an operator's round through the computes; the ways to them are handed in"},
 	"volumebackup":              {"health service", "pure: what Cinder says in, backups to make and to remove out"},
 	"heal":                      {"service model store", "the leader's side of a recovery"},
 	"backup":                    {"health model", "pure: what was saved and when in, what is due and kept out"},

@@ -115,18 +115,29 @@ func memberDirs(c *model.Cluster, n model.Node) []string {
 	return out
 }
 
+// asRoot connects to a node over SSH.
+func (s *Session) asRoot(ctx context.Context, n model.Node) (*ssh.Client, error) {
+	way := s.Cluster.SSH
+	remote, err := ssh.Dial(ctx, ssh.Config{Addr: net.JoinHostPort(n.Address().String(), strconv.Itoa(way.Port)), Name: n.Name,
+		User: way.User, Identity: way.Identity, KnownHosts: way.KnownHosts})
+	if err != nil {
+		return nil, err
+	}
+	if err := remote.BecomeRoot(ctx); err != nil {
+		remote.Close()
+		return nil, err
+	}
+	return remote, nil
+}
+
 // measure runs this executable on the node for a moment.
 func (s *Session) measure(ctx context.Context, n model.Node, p program, clusterID string) (check.Measured, error) {
 	c := s.Cluster
-	remote, err := ssh.Dial(ctx, ssh.Config{Addr: net.JoinHostPort(n.Address().String(), strconv.Itoa(c.SSH.Port)), Name: n.Name,
-		User: c.SSH.User, Identity: c.SSH.Identity, KnownHosts: c.SSH.KnownHosts})
+	remote, err := s.asRoot(ctx, n)
 	if err != nil {
 		return check.Measured{}, err
 	}
 	defer remote.Close()
-	if err := remote.BecomeRoot(ctx); err != nil {
-		return check.Measured{}, err
-	}
 	command, err := p.on(ctx, remote)
 	if err != nil {
 		return check.Measured{}, err

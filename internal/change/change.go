@@ -140,6 +140,9 @@ func (v *Verdict) slow(was, want *model.Cluster) {
 	if a, b := was.Neutron.PhysicalNetwork, want.Neutron.PhysicalNetwork; a != b && a != "" && was.Neutron.ProviderInterface != "" && was.Runs("neutron") && want.Runs("neutron") {
 		v.note("neutron.physical_network: networks made on %s, and the floating IPs in them, lead nowhere any more: make them anew on %s", a, b)
 	}
+	if was.InstanceCPU != want.InstanceCPU && was.Runs("nova") && want.Runs("nova") {
+		v.note("instance_cpu: instances that run keep their processor until they are stopped and started, or rebooted with --hard")
+	}
 	if a, b := was.Certificates.Lifetime, want.Certificates.Lifetime; a != b && a != 0 {
 		v.note("certificates.lifetime: each certificate gets the new one when it is next renewed")
 	}

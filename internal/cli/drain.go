@@ -23,7 +23,7 @@ func newNodeDrainCommand(g *globals) *cobra.Command {
 		Long: `Before a compute is rebooted, repaired or removed: Nova gives it no new instances, and those that are there go on elsewhere without a
 pause, one after the other. What cannot leave is named with the reason and stays as it is.
 
-Interrupted, it goes on when it is run again; a move that has begun ends without it. 'nines node undrain' gives the compute work again.
+Interrupted, it goes on when it is run again; a move that has begun ends without it. 'nines node undrain' brings them back.
 
 Exit code 0: no instance is left there, 2: some are, 1: an error.`,
 		Example: `  nines node drain cmp1
@@ -35,17 +35,29 @@ Exit code 0: no instance is left there, 2: some are, 1: an error.`,
 }
 
 func newNodeUndrainCommand(g *globals) *cobra.Command {
-	return &cobra.Command{
+	var empty bool
+	var since time.Time
+	cmd := &cobra.Command{
 		Use:   "undrain NODE",
-		Short: "Give a compute work again that was drained",
-		Long: `Nova places new instances there again. Those that left stay where they are.
+		Short: "Give a compute work again that was drained, and its instances back",
+		Long: `Nova places new instances there again, and those that have left since the drain began come back while they run. What cannot is named
+with the reason and stays where it is.
 
-A compute that a person has disabled for another reason is left alone.`,
-		Example:           "  nines node undrain cmp1",
+A compute that a person has disabled for another reason is left alone.
+
+Exit code 0: all are back, 2: some are not, 1: an error.`,
+		Example: `  nines node undrain cmp1
+  nines node undrain cmp1 --empty    # new instances only`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: g.completeNodes(model.RoleCompute),
-		RunE:              func(cmd *cobra.Command, args []string) error { return g.undrainNode(cmd.Context(), args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return g.undrainNode(cmd.Context(), args[0], empty, since)
+		},
 	}
+	cmd.Flags().BoolVar(&empty, "empty", false, "leave the instances that left where they are")
+	cmd.Flags().TimeVar(&since, "since", time.Time{}, []string{time.RFC3339}, "bring back what left since then, as 2026-01-31T22:00:00Z; an undrain that was interrupted names the time")
+	cmd.MarkFlagsMutuallyExclusive("empty", "since")
+	return cmd
 }
 
 // openCompute opens Nova for work with one of the cluster's computes.
@@ -54,7 +66,7 @@ func (g *globals) openCompute(ctx context.Context, node string) (*app.Session, *
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := isCompute(s.Cluster, node); err != nil {
+	if err := areComputes(s.Cluster, []string{node}); err != nil {
 		s.Close()
 		return nil, nil, err
 	}
@@ -66,13 +78,14 @@ func (g *globals) openCompute(ctx context.Context, node string) (*app.Session, *
 	return s, api, nil
 }
 
-func isCompute(c *model.Cluster, node string) error {
-	n, ok := c.Node(node)
-	switch {
-	case !ok:
-		return &hinted{"the cluster has no node " + node, "cluster.yaml names them"}
-	case !n.Has(model.RoleCompute) || !c.Runs(nova.Name):
-		return &hinted{node + " is no compute", "only computes have instances"}
+func areComputes(c *model.Cluster, nodes []string) error {
+	for _, node := range nodes {
+		switch n, ok := c.Node(node); {
+		case !ok:
+			return &hinted{"the cluster has no node " + node, "cluster.yaml names them"}
+		case !n.Has(model.RoleCompute) || !c.Runs(nova.Name):
+			return &hinted{node + " is no compute", "only computes have instances"}
+		}
 	}
 	return nil
 }
@@ -109,30 +122,59 @@ func (g *globals) drainNode(ctx context.Context, node string) error {
 // showDrained writes what came of a drain for people.
 func showDrained(w io.Writer, d nova.Drained, took time.Duration) {
 	fmt.Fprintf(w, "%s gets no new instances. %d moved in %s, %d left there.\n", d.Node, len(d.Moved), view.Duration(took), len(d.Left))
-	for _, l := range d.Left {
-		fmt.Fprintf(w, "  - %s (%s): %s\n    next: %s\n", l.Name, l.ID, l.Why, l.Next)
-	}
+	showLeft(w, d.Left)
 	if len(d.Left) == 0 {
 		fmt.Fprintf(w, "Reboot or repair it now, then 'nines node undrain %s'; or take it out of cluster.yaml, then 'nines apply'.\n", d.Node)
 	}
 }
 
-func (g *globals) undrainNode(ctx context.Context, node string) error {
+func showLeft(w io.Writer, left []nova.Left) {
+	for _, l := range left {
+		fmt.Fprintf(w, "  - %s (%s): %s\n    next: %s\n", l.Name, l.ID, l.Why, l.Next)
+	}
+}
+
+func (g *globals) undrainNode(ctx context.Context, node string, empty bool, since time.Time) error {
 	s, api, err := g.openCompute(ctx, node)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
-	c, err := nova.Undrain(ctx, api, node)
+	c, err := api.Compute(ctx, node)
+	if err != nil {
+		return err
+	}
+	if since.IsZero() && !empty {
+		since = c.DrainedAt()
+	}
+	var out nova.Undrained
+	began := time.Now()
+	err = live.Show(ctx, g.err, "Giving "+node+" its work back", func(ctx context.Context, emit progress.Emit) (err error) {
+		out, err = nova.Undrain(ctx, api, c, since, emit)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	if g.json {
-		return g.print(c)
+		err = g.print(out)
+	} else {
+		showUndrained(g.out, out, time.Since(began))
 	}
-	fmt.Fprintf(g.out, "%s gets new instances again, within a minute.\n", node)
-	if !c.Up {
-		fmt.Fprintln(g.out, "It does not report to Nova yet: 'nines status' says why.")
+	if err == nil && len(out.Left) > 0 {
+		return exitCode(2)
 	}
-	return nil
+	return err
+}
+
+func showUndrained(w io.Writer, u nova.Undrained, took time.Duration) {
+	fmt.Fprintf(w, "%s gets new instances again.", u.Host)
+	if len(u.Moved)+len(u.Left) > 0 {
+		fmt.Fprintf(w, " %d came back in %s, %d did not.", len(u.Moved), view.Duration(took), len(u.Left))
+	}
+	fmt.Fprintln(w)
+	showLeft(w, u.Left)
+	if !u.Up {
+		fmt.Fprintln(w, "It does not report to Nova yet: 'nines status' says why.")
+	}
 }

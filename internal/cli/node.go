@@ -15,8 +15,8 @@ import (
 )
 
 func newNodeCommand(g *globals) *cobra.Command {
-	cmd := &cobra.Command{Use: "node", Short: "Replace a controller whose disk was lost, take the work from a compute"}
-	cmd.AddCommand(newNodeReplaceCommand(g), newNodeDrainCommand(g), newNodeUndrainCommand(g))
+	cmd := &cobra.Command{Use: "node", Short: "Replace a controller whose disk was lost; drain or reboot a compute"}
+	cmd.AddCommand(newNodeReplaceCommand(g), newNodeDrainCommand(g), newNodeUndrainCommand(g), newNodeRebootCommand(g))
 	return cmd
 }
 

@@ -38,6 +38,6 @@ goes on by itself when the watching ends; called again, the command watches agai
 			fmt.Fprintf(g.out, "All agents run this version, after %s.\n", view.Duration(time.Since(started)))
 			return nil
 		},
-	})
+	}, newUpgradeComputesCommand(g))
 	return cmd
 }

@@ -131,6 +131,8 @@ var fields = map[string]field{
 
 	"instance_ha": {doc: "Which instances start on another compute when theirs has died. on: all, those with the tag `ha` first. tagged: only those. off: none; they wait for their compute. A compute that is silent and may run loses its power first, through its bmc. Default: off, because nines ends nothing that runs until you have said that it may.",
 		fallback: string(model.InstanceHAOff), enum: words([]model.InstanceHA{model.InstanceHAOn, model.InstanceHATagged, model.InstanceHAOff})},
+	"instance_cpu": {doc: "The model of processor that instances see, so that they can move between computes with different ones: `nines status` names the newest that all have. Default: that of their compute, which is the fastest.",
+		pattern: `^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`, means: "a model as libvirt calls it, like Cascadelake-Server-noTSX or EPYC-Rome"},
 
 	"backup": {doc: "Where the control plane is saved: database, keys, certificates and this file. Without this section several controllers keep copies for each other. Images and volumes are not part of it."},
 	"backup.controllers": {doc: "true: into a directory on a controller, always on another one than the one that is copied. It brings back what a person has deleted, and is lost with the controllers: name a target too. With one controller, or without a database, the default is false.",

@@ -69,6 +69,8 @@ type Cluster struct {
 	Fencing Fencing `json:"fencing,omitempty"`
 	// InstanceHA says which instances start elsewhere when their compute has died.
 	InstanceHA InstanceHA `json:"instance_ha,omitempty"`
+	// InstanceCPU is libvirt's name of the processor that all instances see; empty: each sees that of its compute.
+	InstanceCPU string `json:"instance_cpu,omitempty"`
 	// Backup says where the control plane is saved.
 	Backup Backup `json:"backup,omitzero"`
 	// Alerts says who is told of what is wrong, where the cluster watches itself.

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,23 +10,19 @@ import (
 	"time"
 )
 
-// TestCloudControllers runs by hand, on a whole cloud with two spare machines that is up: nines lab up --spare 2, then NINES_E2E_UP=lab. Afterwards its controllers are ctl1,
+// TestCloudControllers runs by hand, on a whole cloud that is up: nines lab up --controllers 1 --spare 4, then NINES_E2E_UP=lab. Afterwards its controllers are ctl1,
 // ctl3 and ctl4.
 func TestCloudControllers(t *testing.T) {
 	cluster := useLab(t)
-
-	things := smoked(t, cluster)
-	t.Cleanup(func() { nines(t, 5*time.Minute, "-c", cluster, "smoke", "--clean") })
-	part(t, cluster, "three controllers become five", func(t *testing.T) {
-		edit(t, cluster, func(text string) string {
-			third := regexp.MustCompile(`(?m)^  - name: ctl3\n(    .*\n)+`).FindString(text)
-			more := ""
-			for _, n := range []string{"4", "5"} { // the last digit of each address is the machine's
-				more += regexp.MustCompile(`(ctl|198\.18\.\d\.1+)3\b`).ReplaceAllString(third, "${1}"+n)
-			}
-			return strings.Replace(text, third, third+more, 1)
-		})
-		used(t, things, func() { must(t, 60*time.Minute, "-c", cluster, "apply", "--yes") })
+	part(t, cluster, "one controller becomes three", func(t *testing.T) {
+		moreControllers(t, cluster, 2, 3)
+		appliedUnderUse(t, cluster)
+		must(t, 10*time.Minute, "-c", cluster, "apply", "--yes") // backups begin when the three are members
+		areControllers(t, cluster, "ctl1", "ctl2", "ctl3")
+	})
+	part(t, cluster, "three become five", func(t *testing.T) {
+		moreControllers(t, cluster, 4, 5)
+		appliedUnderUse(t, cluster)
 		areControllers(t, cluster, "ctl1", "ctl2", "ctl3", "ctl4", "ctl5")
 	})
 	part(t, cluster, "five become three, one of those that leave is dead", func(t *testing.T) {
@@ -34,9 +31,20 @@ func TestCloudControllers(t *testing.T) {
 		edit(t, cluster, func(text string) string {
 			return string(withoutNode(t, withoutNode(t, []byte(text), "ctl2"), "ctl5"))
 		})
-		used(t, things, func() { must(t, 60*time.Minute, "-c", cluster, "apply", "--yes") })
+		appliedUnderUse(t, cluster)
 		areControllers(t, cluster, "ctl1", "ctl3", "ctl4")
+		smokedAgain(t, cluster)
 	})
+}
+
+// moreControllers writes each into cluster.yaml after the one before it. The last digit of each address is the machine's.
+func moreControllers(t *testing.T, cluster string, numbers ...int) {
+	for _, n := range numbers {
+		edit(t, cluster, func(text string) string {
+			last := regexp.MustCompile(fmt.Sprintf(`(?m)^  - name: ctl%d\n(    .*\n)+`, n-1)).FindString(text)
+			return strings.Replace(text, last, last+regexp.MustCompile(`(ctl|198\.18\.\d\.1+)\d\b`).ReplaceAllString(last, fmt.Sprint("${1}", n)), 1)
+		})
+	}
 }
 
 // floating is the floating address of an instance.
@@ -49,20 +57,20 @@ func floating(t *testing.T, s server) string {
 	return address
 }
 
-// used asks three APIs and an instance, by its floating address, while f runs. One request in a hundred may fail: new controllers are installed on the same processors.
-func used(t *testing.T, things string, f func()) {
+// appliedUnderUse applies while a user makes and deletes things. One operation may fail. Each has more time than usual, because new controllers are installed on the same processors.
+func appliedUnderUse(t *testing.T, cluster string) {
 	t.Helper()
-	address := floating(t, hosted(t, things))
-	script := "while sleep 1; do for at in https://" + vip + ":5000/v3 https://" + vip + ":8774/ https://" + vip + ":9696/; do " +
-		`curl -sk -m 10 -o /dev/null -w "%{http_code} after %{time_total} s $at %{errormsg}\n" $at; done; ` +
-		"timeout 10 bash -c '</dev/tcp/" + address + "/80' && echo 200 from the instance || echo the instance did not answer; done"
-	clients := requests{begin(t, "lab", "exec", "--name", labName, "--", "sh", "-c", script)}
+	loop := begin(t, "-c", cluster, "smoke", "--loop", "--for", "1h", "--limit", "2m", "--json")
+	loop.says(t, 8*time.Minute, "start   make volume") // it has made what it needs
 	began := time.Now()
-	f()
-	n, failed := clients.stop()
-	t.Logf("done after %s; %d of %d requests failed: %s", time.Since(began).Round(time.Second), len(failed), n, strings.Join(failed, "; "))
-	if n == 0 || len(failed)*100 > n {
-		t.Errorf("%d of %d requests failed", len(failed), n)
+	must(t, time.Hour, "-c", cluster, "apply", "--yes")
+	took := time.Since(began).Round(time.Second)
+	_ = loop.cmd.Process.Signal(os.Interrupt) // it may have ended by itself
+	loop.wait(t, 8*time.Minute)
+	got := decode[loopReport](t, loop.stdout.String())
+	t.Logf("done after %s; %d operations, failed: %+v", took, got.Count, got.Failures)
+	if got.Count == 0 || got.Failed > 1 {
+		t.Errorf("%d of %d operations failed\n%s", got.Failed, got.Count, tail(loop.stderr.String(), 60))
 	}
 }
 
@@ -102,7 +110,6 @@ func areControllers(t *testing.T, cluster string, names ...string) {
 			t.Errorf("%s is on %v", q.Name, q.Members)
 		}
 	}
-	smokedAgain(t, cluster)
 }
 
 // smokedAgain proves the cloud with new things, and removes them.

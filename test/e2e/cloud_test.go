@@ -21,6 +21,7 @@ func TestCloud(t *testing.T) {
 	var things string
 	part(t, cluster, "proved by use", func(t *testing.T) { things = smoked(t, cluster) })
 	part(t, cluster, "used in a browser", func(t *testing.T) { browsed(t, things) })
+	part(t, cluster, "an instance runs on while its compute reboots", func(t *testing.T) { rebooted(t, cluster, things) })
 	part(t, cluster, "nothing of it stays", func(t *testing.T) { cleaned(t, cluster) })
 	part(t, cluster, "volumes with snapshots", volumesWithSnapshots)
 	part(t, cluster, "computes hear what libvirt says", hearLibvirt)
@@ -203,6 +204,16 @@ func oneProcessKilled(t *testing.T) {
 	}
 }
 
+// loopReport is what the tests read of the report of a smoke test's loop.
+type loopReport struct {
+	Count    int `json:"count"`
+	Failed   int `json:"failed"`
+	Failures []struct {
+		Name  string `json:"name"`
+		Error string `json:"error"`
+	} `json:"failures"`
+}
+
 // cutUnderUse cuts the power of the VIP's holder while users work. On an idle machine one operation fails at most; what is asked here
 // holds on one that tests, too, where booting an instance alone takes half a minute. No
 // operation may hang, and all must be whole again by itself.
@@ -211,21 +222,13 @@ func cutUnderUse(t *testing.T, cluster string) {
 	if len(victim) != 1 {
 		t.Fatalf("the VIP is on %v", victim)
 	}
-	type report struct {
-		Count    int `json:"count"`
-		Failed   int `json:"failed"`
-		Failures []struct {
-			Name  string `json:"name"`
-			Error string `json:"error"`
-		} `json:"failures"`
-	}
 	loop := begin(t, "-c", cluster, "smoke", "--loop", "--for", "2m30s", "--limit", "1m", "--json")
 	loop.says(t, 5*time.Minute, "start   make volume") // it has made what it needs
 	must(t, time.Minute, "lab", "power", "cut", victim[0], "--name", labName)
 	time.Sleep(20 * time.Second)
 	must(t, 2*time.Minute, "lab", "power", "on", victim[0], "--name", labName)
 	loop.wait(t, 8*time.Minute)
-	got := decode[report](t, loop.stdout.String())
+	got := decode[loopReport](t, loop.stdout.String())
 	t.Logf("%d operations, failed: %+v", got.Count, got.Failures)
 	if got.Count < 10 || got.Failed > 3 {
 		t.Errorf("%d of %d operations failed\n%s", got.Failed, got.Count, tail(loop.stderr.String(), 20))

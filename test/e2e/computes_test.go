@@ -75,8 +75,8 @@ func computesComeAndGo(t *testing.T, cluster string) {
 		was := identityOf(t, second)
 		must(t, 3*time.Minute, "lab", "reinstall", "--name", labName, second)
 		must(t, 15*time.Minute, "-c", cluster, "apply", "--yes")
-		must(t, time.Minute, "-c", cluster, "node", "undrain", second)
 		healthy(t, cluster)
+		must(t, 10*time.Minute, "-c", cluster, "node", "undrain", second)
 		unchanged(t, cluster)
 		if is := identityOf(t, second); is != was || len(is) != 36 {
 			t.Errorf("%q, before %q", is, was)

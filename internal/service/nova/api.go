@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -56,6 +57,8 @@ type Compute struct {
 	Up       bool   `json:"up"`      // it reports
 	Enabled  bool   `json:"enabled"` // it gets new instances
 	Disabled string `json:"disabled_reason,omitempty"`
+	// Reported is when it last did, by Nova's clock.
+	Reported time.Time `json:"-"`
 }
 
 // ErrUnknown says that Nova does not know an instance or, in an UnknownError, a compute.
@@ -86,7 +89,7 @@ func (a *API) Compute(ctx context.Context, host string) (Compute, error) {
 		return Compute{}, &UnknownError{host}
 	}
 	s := all[0]
-	return Compute{ID: s.ID, Host: s.Host, Up: s.State == "up", Enabled: s.Status == string(services.ServiceEnabled), Disabled: s.DisabledReason}, nil
+	return Compute{ID: s.ID, Host: s.Host, Up: s.State == "up", Enabled: s.Status == string(services.ServiceEnabled), Disabled: s.DisabledReason, Reported: s.UpdatedAt}, nil
 }
 
 // Disable keeps new instances from a compute.
@@ -138,17 +141,38 @@ func (a *API) Instance(ctx context.Context, id string) (Instance, error) {
 	return out, err
 }
 
-// anywhere asks for a move to a compute that the scheduler chooses. Disks are copied where the two do not share them.
-type anywhere struct{}
+// target asks for a move to a compute, which the scheduler must find fit; empty: to one that it chooses. Disks are copied where the two do not share them.
+type target string
 
 // ToLiveMigrateMap implements servers.LiveMigrateOptsBuilder.
-func (anywhere) ToLiveMigrateMap() (map[string]any, error) {
-	return map[string]any{"os-migrateLive": map[string]any{"host": nil, "block_migration": "auto"}}, nil
+func (t target) ToLiveMigrateMap() (map[string]any, error) {
+	how := map[string]any{"host": nil, "block_migration": "auto"}
+	if t != "" {
+		how["host"] = t
+	}
+	return map[string]any{"os-migrateLive": how}, nil
 }
 
 // Move has an instance go on on another compute, without a pause. It returns when Nova has begun.
-func (a *API) Move(ctx context.Context, id string) error {
-	return servers.LiveMigrate(ctx, a.client, id, anywhere{}).Err
+func (a *API) Move(ctx context.Context, id, to string) error {
+	return servers.LiveMigrate(ctx, a.client, id, target(to)).Err
+}
+
+// MovedFrom are the IDs of the instances that have left a compute since then, while they ran.
+func (a *API) MovedFrom(ctx context.Context, host string, since time.Time) (ids []string, err error) {
+	var found struct {
+		Migrations []struct {
+			Instance string `json:"instance_uuid"`
+		} `json:"migrations"`
+	}
+	// Their status says too little: Nova calls a move completed seconds after the instance has arrived.
+	query := url.Values{"migration_type": {moveAction}, "source_compute": {host}, "changes-since": {since.UTC().Format(time.RFC3339)}}
+	err = a.get(ctx, &found, "os-migrations?"+query.Encode())
+	for _, m := range found.Migrations {
+		ids = append(ids, m.Instance)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), err
 }
 
 // moveAction is what Nova calls a move of an instance that runs.

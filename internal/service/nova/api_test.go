@@ -77,12 +77,13 @@ func TestAPI(t *testing.T) {
 		t.Errorf("%q, %v", why, err)
 	}
 	r.asked = nil
-	for _, err := range []error{api.Move(ctx, "1"), api.Disable(ctx, c, "x"), api.Enable(ctx, c), api.Forget(ctx, c)} {
+	for _, err := range []error{api.Move(ctx, "1", ""), api.Move(ctx, "1", "cmp1"), api.Disable(ctx, c, "x"), api.Enable(ctx, c), api.Forget(ctx, c)} {
 		if err != nil {
 			t.Error(err)
 		}
 	}
 	want := []string{`POST /v2.1/servers/1/action {"os-migrateLive":{"block_migration":"auto","host":null}}`,
+		`POST /v2.1/servers/1/action {"os-migrateLive":{"block_migration":"auto","host":"cmp1"}}`,
 		`PUT /v2.1/os-services/u1 {"disabled_reason":"x","status":"disabled"}`, `PUT /v2.1/os-services/u1 {"status":"enabled"}`, "DELETE /v2.1/os-services/u1"}
 	if got, _ := json.Marshal(r.asked); string(got) != mustJSON(t, want) {
 		t.Errorf("%s", got)

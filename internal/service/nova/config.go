@@ -21,6 +21,7 @@ type nodeConfig struct {
 	ConsolePort    int
 	MetadataSecret string
 	Virtualization string
+	CPU            string          // empty: that of the compute
 	VolumeMounts   string          // empty: no volumes are files
 	Disks          *storage.Client // with which instances' disks are in Ceph; nil: they are files
 }
@@ -38,7 +39,7 @@ func (s *Service) files(c *model.Cluster, n model.Node, secrets secret.Source) (
 	node := nodeConfig{Config: values, Node: n,
 		Controller: n.Has(model.RoleController), Compute: n.Has(model.RoleCompute),
 		Cert: model.PathCert, Key: model.PathKey, ConsoleURL: openstack.PublicURL(c, model.PortNovaConsole), ConsolePort: model.PortNovaConsole,
-		MetadataSecret: metadata, Virtualization: virtPath}
+		MetadataSecret: metadata, Virtualization: virtPath, CPU: c.InstanceCPU}
 	if storage.VolumesInFiles(c) {
 		node.VolumeMounts = model.PathVolumes
 	}

@@ -5,17 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"nines/internal/openstack"
 	"nines/internal/progress"
 )
 
-// reasonPrefix begins the reason for which a compute gets no new instances, where nines is why. A person's reason is never replaced.
-const reasonPrefix = "nines: "
+const (
+	// reasonPrefix begins the reason for which a compute gets no new instances, where nines is why. A person's reason is never replaced.
+	reasonPrefix = "nines: "
+	// The reason of a drain says by whom, and when by Nova's clock. That is all there is to know of it: Nova records what has moved since.
+	drainedBy = reasonPrefix + "drained by "
+	drainedAt = " at "
+)
 
 // mover is what a drain asks of Nova; API is the real one.
 type mover interface {
@@ -24,79 +27,120 @@ type mover interface {
 	Enable(ctx context.Context, c Compute) error
 	Instances(ctx context.Context, host string) ([]Instance, error)
 	Instance(ctx context.Context, id string) (Instance, error)
-	Move(ctx context.Context, id string) error
+	Move(ctx context.Context, id, to string) error
+	MovedFrom(ctx context.Context, host string, since time.Time) ([]string, error)
 	Failure(ctx context.Context, id string) (string, error)
 }
 
 // Drained is what came of a drain.
 type Drained struct {
-	Node  string  `json:"node"`
-	Moved []Moved `json:"moved"`
-	// Left are the instances that could not leave.
-	Left []Left `json:"left"`
+	Node string `json:"node"`
+	Moves
 }
-
-// Moved is an instance that runs on another compute now.
-type Moved struct {
-	ID     string `json:"id"`
-	Name   string `json:"name"`
-	To     string `json:"to,omitempty"` // empty: it was deleted meanwhile
-	TookMS int64  `json:"took_ms"`
-}
-
-// Left is an instance that stays, and why.
-type Left struct {
-	ID   string `json:"id"`
-	Name string `json:"name"`
-	Why  string `json:"why"`
-	Next string `json:"next"` // what to do now
-}
-
-const (
-	// together is how many instances are asked to move at the same time. Nova moves one at a time, and prepares the next.
-	together = 2
-	// lookEvery lies between two looks at the instances.
-	lookEvery = 2 * time.Second
-	// busyPatience is how long Nova may do something else with an instance: make an image of it, build it.
-	busyPatience = 10 * time.Minute
-	// silence is how long Nova may answer nothing: the VIP or the database's writer may move meanwhile.
-	silence = 2 * time.Minute
-	// moveTries is how often an instance is asked to move, and moveAgain lies between: Nova looks at its computes anew each minute, and
-	// until then may not know that one has room or is enabled again.
-	moveTries = 2
-	moveAgain = 70 * time.Second
-)
 
 // Drain keeps new instances from a compute, and has those that are there go on elsewhere without a pause. All that has to be known stands with Nova: interrupted, it can be
 // run again, and goes on.
 func Drain(ctx context.Context, nova mover, host, who string, emit progress.Emit) (Drained, error) {
-	d := &drain{nova: nova, emit: emit, out: Drained{Node: host, Moved: []Moved{}, Left: []Left{}}, seen: map[string]*journey{}}
 	c, err := nova.Compute(ctx, host)
 	if err != nil {
-		return d.out, err
+		return Drained{}, err
 	}
 	if c.Enabled || strings.HasPrefix(c.Disabled, "AUTO:") { // what Nova disabled by itself it enables by itself
-		if err := nova.Disable(ctx, c, drainedBy+who); err != nil {
-			return d.out, fmt.Errorf("keep new instances from %s: %w", host, err)
+		if err := nova.Disable(ctx, c, drainReason(who, c.Reported)); err != nil {
+			return Drained{}, fmt.Errorf("keep new instances from %s: %w", host, err)
 		}
 	}
-	return d.out, d.run(ctx, c)
+	m := migration{nova: nova, compute: c, again: "drain again", emit: emit,
+		remaining: func(ctx context.Context) ([]Instance, error) { return nova.Instances(ctx, host) }}
+	moves, err := m.run(ctx)
+	return Drained{host, moves}, err
 }
 
-// Undrain gives a compute work again that was drained.
-func Undrain(ctx context.Context, nova mover, host string) (Compute, error) {
-	c, err := nova.Compute(ctx, host)
-	if err != nil || c.Enabled {
-		return c, err
+func drainReason(who string, at time.Time) string {
+	if at.IsZero() {
+		return drainedBy + who
 	}
-	if !strings.HasPrefix(c.Disabled, reasonPrefix) {
-		return c, &DisabledError{c}
+	return drainedBy + who + drainedAt + at.UTC().Format(time.RFC3339)
+}
+
+// DrainedAt is when its drain began; zero: it is not drained, or that is not known.
+func (c Compute) DrainedAt() time.Time {
+	i := strings.LastIndex(c.Disabled, drainedAt)
+	if i < 0 || !strings.HasPrefix(c.Disabled, drainedBy) {
+		return time.Time{}
 	}
-	if err := nova.Enable(ctx, c); err != nil {
-		return c, fmt.Errorf("give %s work again: %w", host, err)
+	at, _ := time.Parse(time.RFC3339, c.Disabled[i+len(drainedAt):]) // zero where it is no time
+	return at
+}
+
+// Undrained is what came of the end of a drain.
+type Undrained struct {
+	Compute
+	Moves
+}
+
+// Undrain gives a compute work again that was drained, and has the instances come back that have left it since then; with the zero time, none.
+func Undrain(ctx context.Context, nova mover, c Compute, since time.Time, emit progress.Emit) (out Undrained, err error) {
+	if !c.Enabled && !strings.HasPrefix(c.Disabled, reasonPrefix) {
+		return out, &DisabledError{c}
 	}
-	c.Enabled, c.Disabled = true, ""
-	return c, nil
+	away := absentees{nova: nova, host: c.Host}
+	if !since.IsZero() {
+		if away.ids, err = nova.MovedFrom(ctx, c.Host, since); err != nil {
+			return out, fmt.Errorf("the instances that left %s: %w", c.Host, err)
+		}
+	}
+	if len(away.ids) > 0 && !c.Up {
+		return out, &DownError{c.Host}
+	}
+	if !c.Enabled {
+		if err := nova.Enable(ctx, c); err != nil {
+			return out, fmt.Errorf("give %s work again: %w", c.Host, err)
+		}
+		c.Enabled, c.Disabled = true, ""
+	}
+	// Nova has forgotten the reason now, and the time with it.
+	again := fmt.Sprintf("'nines node undrain %s --since %s'", c.Host, since.UTC().Format(time.RFC3339))
+	m := migration{nova: nova, compute: c, to: c.Host, remaining: away.find, again: again, emit: emit}
+	moves, err := m.run(ctx)
+	if err != nil {
+		err = fmt.Errorf("not all instances are back on %s (%s goes on): %w", c.Host, again, err)
+	}
+	return Undrained{c, moves}, err
+}
+
+// absentees are the instances that have left a compute.
+type absentees struct {
+	nova mover
+	host string
+	ids  []string
+}
+
+// find returns those that are on another compute, and forgets those that are back or deleted.
+func (a *absentees) find(ctx context.Context) (away []Instance, err error) {
+	for _, id := range slices.Clone(a.ids) {
+		switch i, err := a.nova.Instance(ctx, id); {
+		case errors.Is(err, ErrUnknown), err == nil && i.Host == a.host:
+			a.ids = slices.DeleteFunc(a.ids, func(other string) bool { return other == id })
+		case err != nil:
+			return nil, err
+		default:
+			away = append(away, i)
+		}
+	}
+	return away, nil
+}
+
+// DownError says that a compute cannot take its instances back.
+type DownError struct{ Host string }
+
+func (e *DownError) Error() string {
+	return e.Host + " does not report to Nova, so its instances cannot come back: it stays drained"
+}
+
+// Hint says what to do now.
+func (*DownError) Hint() string {
+	return "'nines status' says why. Then once more; or with --empty, which leaves them where they are"
 }
 
 // DisabledError says that it was not nines that keeps new instances from a compute.
@@ -109,209 +153,4 @@ func (e *DisabledError) Error() string {
 // Hint says what to do now.
 func (e *DisabledError) Hint() string {
 	return "if that is over: 'openstack compute service set --enable " + e.Host + " nova-compute'"
-}
-
-// drain is a drain at work.
-type drain struct {
-	nova mover
-	emit progress.Emit
-	out  Drained
-	seen map[string]*journey
-}
-
-// journey is what is known of an instance that was there.
-type journey struct {
-	Instance
-	began time.Time // when it was first seen on its way; zero: it is not
-	busy  time.Time // since when Nova does something else with it
-	tries int       // that failed
-	after time.Time // when the next one may be
-	stays bool
-}
-
-// run looks again and again where the instances are, until each has left or stays.
-func (d *drain) run(ctx context.Context, c Compute) error {
-	heard := time.Now()
-	for {
-		here, err := d.look(ctx, c.Host)
-		switch {
-		case err == nil:
-			heard = time.Now()
-			if d.settle(ctx, c, here) {
-				return nil
-			}
-		case !openstack.Passes(err) && !errors.Is(err, context.DeadlineExceeded) || time.Since(heard) > silence:
-			return fmt.Errorf("the instances on %s: %w", c.Host, err)
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(lookEvery):
-		}
-	}
-}
-
-func (d *drain) look(ctx context.Context, host string) ([]Instance, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	return d.nova.Instances(ctx, host)
-}
-
-// settle notes what became of the instances and has the next ones move. It reports whether there is no more to do.
-func (d *drain) settle(ctx context.Context, c Compute, here []Instance) (done bool) {
-	for _, id := range slices.Sorted(maps.Keys(d.seen)) {
-		if j := d.seen[id]; !j.stays && !slices.ContainsFunc(here, func(i Instance) bool { return i.ID == id }) {
-			d.gone(ctx, j)
-		}
-	}
-	var ready []*journey
-	moving, waiting := 0, 0
-	for _, i := range here {
-		j := d.seen[i.ID]
-		if j == nil {
-			j = &journey{}
-			d.seen[i.ID] = j
-		}
-		j.Instance = i
-		switch d.judge(ctx, c, j) {
-		case moves:
-			moving++
-		case waits:
-			waiting++
-		case mayMove:
-			ready = append(ready, j)
-		}
-	}
-	for _, j := range ready[:min(len(ready), max(0, together-moving))] {
-		d.move(ctx, j)
-	}
-	return moving+waiting+len(ready) == 0
-}
-
-// standing is how an instance stands to its leaving.
-type standing int
-
-const (
-	stays standing = iota
-	mayMove
-	moves
-	waits
-)
-
-// judge says how an instance stands, and notes why it stays.
-func (d *drain) judge(ctx context.Context, c Compute, j *journey) standing {
-	if j.stays {
-		return stays
-	}
-	if j.Task != "" && j.Task != taskMigrating {
-		if j.busy.IsZero() {
-			j.busy = time.Now()
-		}
-		if time.Since(j.busy) < busyPatience {
-			return waits
-		}
-		return d.stay(j, "Nova has been busy with it ("+j.Task+") for "+busyPatience.String(), "'openstack server show "+j.ID+"' tells more; when that is over, drain again")
-	}
-	j.busy = time.Time{}
-	if j.Task == taskMigrating {
-		d.onItsWay(j)
-		return moves
-	}
-	if !j.began.IsZero() {
-		why, err := d.nova.Failure(ctx, j.ID)
-		if err != nil || why == "" {
-			why = "its move failed, and Nova does not say why"
-		}
-		return d.failed(j, why, "'journalctl -u nova-compute' on "+c.Host+" tells more; drain again to try again")
-	}
-	if !c.Up {
-		return d.stay(j, c.Host+" does not report to Nova: nothing can leave it while it runs", "is the machine up? If it is dead, 'openstack server evacuate "+j.ID+"' starts the instance elsewhere")
-	}
-	if why, next := obstacle(j.Instance); why != "" {
-		return d.stay(j, why, next)
-	}
-	if time.Now().Before(j.after) {
-		return waits
-	}
-	return mayMove
-}
-
-// taskMigrating is Nova's word for an instance on its way.
-const taskMigrating = "migrating"
-
-// obstacle says why an instance cannot move while it runs, and what to do; nothing: it can.
-func obstacle(i Instance) (why, next string) {
-	openstack := func(verb string) string { return "'openstack server " + verb + " " + i.ID + "', then drain again" }
-	switch i.Status {
-	case "ACTIVE", "PAUSED":
-		return "", ""
-	case "SHUTOFF":
-		return "it is switched off, and only what runs can move", openstack("start")
-	case "SUSPENDED":
-		return "it is suspended, and only what runs can move", openstack("resume")
-	case "RESCUE":
-		return "it is being rescued", openstack("unrescue")
-	case "VERIFY_RESIZE":
-		return "its resize was neither confirmed nor reverted", openstack("resize confirm")
-	case "ERROR":
-		return "it is in error", "'openstack server show " + i.ID + "' says why; mend or delete it, then drain again"
-	}
-	return "its state is " + i.Status, "'openstack server show " + i.ID + "' tells more"
-}
-
-func (d *drain) stay(j *journey, why, next string) standing {
-	j.stays = true
-	d.out.Left = append(d.out.Left, Left{ID: j.ID, Name: j.Name, Why: why, Next: next})
-	d.emit(progress.Event{ID: j.ID, Title: j.Name, State: progress.Failed, Detail: why})
-	return stays
-}
-
-// failed has a move tried again later, or gives it up.
-func (d *drain) failed(j *journey, why, next string) standing {
-	j.began = time.Time{}
-	if j.tries++; j.tries == moveTries {
-		return d.stay(j, why, next)
-	}
-	j.after = time.Now().Add(moveAgain)
-	d.emit(progress.Event{ID: j.ID, Title: j.Name, State: progress.Running, Detail: "tries again in " + moveAgain.String() + ": " + why})
-	return waits
-}
-
-func (d *drain) onItsWay(j *journey) {
-	if j.began.IsZero() {
-		j.began = time.Now()
-		d.emit(progress.Event{ID: j.ID, Title: j.Name, State: progress.Running, Detail: "moves"})
-	}
-}
-
-// move asks Nova to move an instance. Whether it has begun shows the next look: an answer may be lost.
-func (d *drain) move(ctx context.Context, j *journey) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	err := d.nova.Move(ctx, j.ID)
-	if err == nil {
-		d.onItsWay(j)
-		return
-	}
-	d.failed(j, "Nova refuses to move it: "+err.Error(), "mend that, then drain again")
-}
-
-// gone notes where an instance went that is no longer there.
-func (d *drain) gone(ctx context.Context, j *journey) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	now, err := d.nova.Instance(ctx, j.ID)
-	if err != nil && !errors.Is(err, ErrUnknown) {
-		return // the next look asks again
-	}
-	delete(d.seen, j.ID)
-	m, detail := Moved{ID: j.ID, Name: j.Name, To: now.Host}, "runs on "+now.Host
-	if now.Host == "" {
-		detail = "was deleted"
-	}
-	if !j.began.IsZero() {
-		m.TookMS = time.Since(j.began).Milliseconds()
-	}
-	d.out.Moved = append(d.out.Moved, m)
-	d.emit(progress.Event{ID: j.ID, Title: j.Name, State: progress.Done, Detail: detail, Took: time.Duration(m.TookMS) * time.Millisecond})
 }

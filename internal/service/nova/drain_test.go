@@ -20,13 +20,15 @@ import (
 // guest is an instance as a test tells its story.
 type guest struct {
 	Instance
-	takes   time.Duration // on its way
-	fails   string        // why it comes back
-	once    bool          // only the first time
-	refused int           // so many requests
-	until   time.Duration // for which Nova does something else with it
-	left    time.Time     // when it began to move
-	failed  string
+	takes    time.Duration // on its way
+	fails    string        // why it comes back
+	once     bool          // only the first time
+	refused  int           // so many requests
+	until    time.Duration // for which Nova does something else with it
+	left     time.Time     // when it began to move
+	failed   string
+	to       string
+	departed time.Time // from cmp1
 }
 
 // novaOf moves guests between cmp1 and cmp2.
@@ -57,6 +59,11 @@ func (n *novaOf) now() {
 			g.Task, g.left = "", time.Time{}
 			if g.fails == "" {
 				g.Host = "cmp2"
+				if g.to != "" {
+					g.Host = g.to
+				} else {
+					g.departed = time.Now()
+				}
 			}
 			if g.once {
 				g.failed, g.fails = g.fails, ""
@@ -89,19 +96,31 @@ func (n *novaOf) find(id string) *guest {
 }
 
 func (n *novaOf) Instance(_ context.Context, id string) (Instance, error) {
+	if n.now(); n.find(id).Status == "DELETED" {
+		return Instance{}, ErrUnknown
+	}
 	return n.find(id).Instance, nil
 }
 
-func (n *novaOf) Move(_ context.Context, id string) error {
+func (n *novaOf) MovedFrom(_ context.Context, _ string, since time.Time) (ids []string, err error) {
+	for _, g := range n.guests {
+		if !g.departed.Before(since) {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids, nil
+}
+
+func (n *novaOf) Move(_ context.Context, id, to string) error {
 	g := n.find(id)
 	if g.refused > 0 {
 		g.refused--
 		return errors.New("it is locked")
 	}
-	if g.Task != "" || g.Status != "ACTIVE" || g.Host != "cmp1" {
+	if g.Task != "" || g.Status != "ACTIVE" || (g.Host == "cmp1") != (to == "") || to != "" && !n.compute.Enabled {
 		return fmt.Errorf("asked to move %+v", g.Instance)
 	}
-	g.Task, g.left = taskMigrating, time.Now()
+	g.Task, g.left, g.to = taskMigrating, time.Now(), to
 	return nil
 }
 
@@ -203,10 +222,65 @@ func TestUndrain(t *testing.T) {
 		"another": {have: Compute{Disabled: "bad memory"}, want: Compute{Disabled: "bad memory"}, refused: true},
 	} {
 		n := &novaOf{compute: tc.have}
-		got, err := Undrain(t.Context(), n, "cmp1")
+		got, err := Undrain(t.Context(), n, tc.have, tc.have.DrainedAt(), progress.Discard)
 		var other *DisabledError
-		if errors.As(err, &other) != tc.refused || cmp.Diff(tc.want, n.compute, cmpopts.EquateEmpty()) != "" || got != n.compute {
+		if errors.As(err, &other) != tc.refused || cmp.Diff(tc.want, n.compute, cmpopts.EquateEmpty()) != "" || err == nil && got.Compute != n.compute {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
+}
+
+// afterDrain runs f when three guests have left cmp1. Another one left it the day before.
+func afterDrain(t *testing.T, f func(t *testing.T, n *novaOf)) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &novaOf{compute: Compute{Host: "cmp1", Up: true, Enabled: true, Reported: time.Now()}, start: time.Now()}
+		for _, id := range []string{"a", "b", "c", "earlier"} {
+			n.guests = append(n.guests, &guest{Instance: Instance{ID: id, Name: id, Status: "ACTIVE", Host: "cmp1"}, takes: 10 * time.Second})
+		}
+		n.find("earlier").Host, n.find("earlier").departed = "cmp2", time.Now().Add(-24*time.Hour)
+		if _, err := Drain(t.Context(), n, "cmp1", "me at home", progress.Discard); err != nil {
+			t.Fatal(err)
+		}
+		f(t, n)
+	})
+}
+
+func (n *novaOf) hosts() (out string) {
+	for _, g := range n.guests {
+		out += g.Host + " "
+	}
+	return strings.TrimSpace(out)
+}
+
+func TestUndrainBringsBackWhatRuns(t *testing.T) {
+	afterDrain(t, func(t *testing.T, n *novaOf) {
+		n.find("b").Status, n.find("c").Status = "DELETED", "SHUTOFF"
+		got, err := Undrain(t.Context(), n, n.compute, n.compute.DrainedAt(), progress.Discard)
+		if err != nil || n.hosts() != "cmp1 cmp2 cmp2 cmp2" || len(got.Moved) != 1 || len(got.Left) != 1 || !strings.Contains(got.Left[0].Next, "undrain cmp1 --since") {
+			t.Errorf("on %s: %+v, %v", n.hosts(), got, err)
+		}
+	})
+}
+
+func TestUndrainSaysHowToGoOn(t *testing.T) {
+	afterDrain(t, func(t *testing.T, n *novaOf) {
+		short, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		since := n.compute.DrainedAt()
+		if _, err := Undrain(short, n, n.compute, since, progress.Discard); err == nil || !strings.Contains(err.Error(), "--since 2000-01-01T00:00:00Z") {
+			t.Error(err)
+		}
+		if _, err := Undrain(t.Context(), n, n.compute, since, progress.Discard); err != nil || n.hosts() != "cmp1 cmp1 cmp1 cmp2" || n.most > together {
+			t.Errorf("on %s, %d at a time: %v", n.hosts(), n.most, err)
+		}
+	})
+}
+
+func TestASilentComputeStaysDrained(t *testing.T) {
+	afterDrain(t, func(t *testing.T, n *novaOf) {
+		n.compute.Up = false
+		if _, err := Undrain(t.Context(), n, n.compute, n.compute.DrainedAt(), progress.Discard); !errors.As(err, new(*DownError)) || n.compute.Enabled {
+			t.Errorf("%+v, %v", n.compute, err)
+		}
+	})
 }

@@ -20,9 +20,6 @@ import (
 	"nines/internal/service"
 )
 
-// drainedBy begins the reason for which a compute gets no new instances that an operator has drained.
-const drainedBy = reasonPrefix + "drained by "
-
 // Instances implements service.Evacuator.
 func (s *Service) Instances(ctx context.Context, env service.Env) (service.Instances, error) {
 	login, err := s.Open(ctx, env)

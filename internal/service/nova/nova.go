@@ -68,7 +68,8 @@ var templates = storage.Templates(templateFiles)
 // Service is Nova. Use New.
 type Service struct {
 	*openstack.Service
-	cells cells
+	cells     cells
+	processor knownProcessor
 }
 
 var _ interface {
@@ -182,6 +183,7 @@ func (s *Service) Actions() map[string]service.Action {
 	actions[actionMigrationCertificate] = service.Action{Check: certificateBrought, Run: bringCertificate}
 	actions[actionKey] = service.Action{Check: keyGiven, Run: giveKey}
 	actions[actionFiles] = service.Action{Check: filesLeft, Run: leaveFiles}
+	actions[actionProcessor] = service.Action{Check: hasModel, Run: findModel}
 	return actions
 }
 
@@ -216,7 +218,7 @@ func (s *Service) Resources(c *model.Cluster, secrets secret.Source) ([]plan.Res
 		rs = append(append(rs, libvirt...), s.cephResources(c, n)...)
 	}
 	s.orderComputes(c, rs)
-	return slices.Concat(rs, s.computeResources(c), s.formerResources(c)), nil
+	return slices.Concat(s.withModel(c, rs), s.computeResources(c), s.formerResources(c)), nil
 }
 
 // unwanted keeps units of the packages from running, which would listen on every address with settings of their

@@ -3,6 +3,7 @@
 #
 # Writes what only the node can know of how it runs guests, before a daemon that reads it starts:
 #   virtualization nova FILE              virt_type of nova-compute
+#   virtualization processors             which processors guests can have, for the agent
 #   virtualization libvirt FILE ADDRESS   qemu.conf of libvirtd; ADDRESS is where instances come to that move here
 set -eu
 
@@ -30,15 +31,27 @@ put() {
 	mv "$1.new" "$1"
 }
 
+virt_type() { if kvm_runs_guests; then echo kvm; else echo qemu; fi; }
+
+processors() {
+	said=$(timeout 30 virsh --connect qemu:///system domcapabilities --virttype "$1") && echo "$said" | put /run/nines-processors.xml
+}
+
 case $1 in
 nova)
-	if kvm_runs_guests; then
+	type=$(virt_type)
+	options="virt_type = $type"
+	if [ "$type" = kvm ]; then
 		echo "guests run on KVM"
-		printf '[libvirt]\nvirt_type = kvm\n' | put "$2"
 	else
 		echo "no guest runs on KVM here: QEMU emulates"
-		printf '[libvirt]\nvirt_type = qemu\ncpu_mode = none\n' | put "$2"
+		grep -q '^cpu_models' /etc/nova/nova.conf || options="$options\\ncpu_mode = none"
 	fi
+	printf '[libvirt]\n%b\n' "$options" | put "$2"
+	processors "$type" || echo "libvirt does not say which processors guests can have"
+	;;
+processors)
+	processors "$(virt_type)"
 	;;
 libvirt)
 	{
@@ -54,7 +67,7 @@ libvirt)
 	} | put "$2"
 	;;
 *)
-	echo "virtualization: nova or libvirt, not $1" >&2
+	echo "virtualization: nova, processors or libvirt, not $1" >&2
 	exit 2
 	;;
 esac

@@ -1,0 +1,134 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"nines/internal/cli/live"
+	"nines/internal/maintenance"
+	"nines/internal/model"
+	"nines/internal/progress"
+	"nines/internal/service/nova"
+)
+
+func newNodeRebootCommand(g *globals) *cobra.Command {
+	return g.roundCommand(false, &cobra.Command{
+		Use:     "reboot NODE...",
+		Short:   "Reboot computes, one at a time, while their instances run elsewhere",
+		Long:    "Each compute is drained, rebooted over SSH, and gets its instances back when it serves again.",
+		Example: "  nines node reboot cmp1\n  nines node reboot cmp1 cmp2 --yes",
+		Args:    cobra.MinimumNArgs(1),
+	})
+}
+
+func newUpgradeComputesCommand(g *globals) *cobra.Command {
+	return g.roundCommand(true, &cobra.Command{
+		Use:   "computes [NODE...]",
+		Short: "Upgrade the packages of computes and reboot them, one at a time, while their instances run elsewhere",
+		Long: `Each compute for which its package sources have something newer is drained, upgraded and rebooted over SSH, and gets its instances back
+when it serves again. No package is removed. Upgrade the controllers first.`,
+		Example: "  nines upgrade computes cmp1     # one, to try it\n  nines upgrade computes --yes    # all",
+		Args:    cobra.ArbitraryArgs,
+	})
+}
+
+// roundCommand completes a command that goes through computes.
+func (g *globals) roundCommand(upgrade bool, cmd *cobra.Command) *cobra.Command {
+	cmd.Long += `
+
+It goes on only while the rest of the cluster is healthy, and stops at an instance that cannot leave, unless that is switched off. A
+compute that got no new instances before gets none afterwards. Interrupted, it names the command that goes on.
+
+Exit code 0: done, 2: done, but some instances did not come back and stay on other computes, 1: an error.`
+	yes := cmd.Flags().BoolP("yes", "y", false, "do not ask before changing anything")
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
+		return g.completeNodes(model.RoleCompute)(cmd, nil, word)
+	}
+	cmd.RunE = func(cmd *cobra.Command, named []string) error {
+		s, err := g.open()
+		if err != nil {
+			return err
+		}
+		defer s.Close()
+		nodes, err := rebootable(s.Cluster, named)
+		if err != nil {
+			return err
+		}
+		round, err := s.Maintenance(cmd.Context())
+		if err != nil {
+			return err
+		}
+		if !*yes {
+			if err := g.ask("Drain and reboot " + strings.Join(nodes, ", ") + ", one at a time?"); err != nil {
+				return err
+			}
+		}
+		round.Upgrade, round.Who = upgrade, whoami()
+		return g.goRound(cmd.Context(), round, nodes, cmd.CommandPath())
+	}
+	return cmd
+}
+
+// rebootable are the named computes, or all. None may be a controller, whose members a drain does not take care of.
+func rebootable(c *model.Cluster, named []string) ([]string, error) {
+	if err := areComputes(c, named); err != nil {
+		return nil, err
+	}
+	var nodes []string
+	for _, n := range c.With(model.RoleCompute) {
+		if len(named) > 0 && !slices.Contains(named, n.Name) {
+			continue
+		}
+		if n.Has(model.RoleController) {
+			return nil, &hinted{n.Name + " is a controller too", "name the other computes; for this one 'nines node drain " + n.Name + "', then as docs/day-2.md says of controllers"}
+		}
+		nodes = append(nodes, n.Name)
+	}
+	if len(nodes) == 0 || !c.Runs(nova.Name) {
+		return nil, &hinted{"the cluster has no computes", "docs/day-2.md says how controllers are upgraded"}
+	}
+	return nodes, nil
+}
+
+func (g *globals) goRound(ctx context.Context, round maintenance.Round, nodes []string, command string) error {
+	var done []maintenance.Result
+	failed := live.Show(ctx, g.err, "One compute at a time", func(ctx context.Context, emit progress.Emit) (err error) {
+		round.Emit = emit
+		done, err = round.Run(ctx, nodes)
+		return err
+	})
+	if !g.json {
+		showRound(g.out, done)
+	} else if err := g.print(done); err != nil {
+		return err
+	}
+	switch {
+	case failed != nil:
+		return fmt.Errorf("%w ('%s %s' goes on)", failed, command, strings.Join(nodes[len(done):], " "))
+	case slices.ContainsFunc(done, func(r maintenance.Result) bool { return len(r.Back.Left) > 0 }):
+		return exitCode(2)
+	}
+	return nil
+}
+
+func showRound(w io.Writer, done []maintenance.Result) {
+	for _, r := range done {
+		if !r.Rebooted {
+			fmt.Fprintf(w, "%s has the newest packages.\n", r.Node)
+			continue
+		}
+		fmt.Fprintf(w, "%s was rebooted. Instances: %d moved away, %d came back.\n", r.Node, len(r.Away.Moved), len(r.Back.Moved))
+		if len(r.Upgraded) > 0 {
+			fmt.Fprintf(w, "  upgraded: %s\n", strings.Join(r.Upgraded, ", "))
+		}
+		if r.Disabled != "" {
+			fmt.Fprintf(w, "  it gets no new instances, as before: %s\n", r.Disabled)
+		}
+		showLeft(w, r.Back.Left)
+	}
+}
