@@ -134,7 +134,7 @@ func (w *watch) askAbout(ctx context.Context, about netip.Addr) {
 		if asked == about {
 			continue
 		}
-		w.asking.Go(func() {
+		w.errands.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, thirdPatience)
 			defer cancel()
 			// Of one that never answered echo requests they may be all that does not get through.

@@ -173,7 +173,7 @@ func (s *trio) expectAside(t *testing.T, span time.Duration, want []int) {
 
 func (s *trio) end() {
 	for _, n := range s.nodes {
-		n.asking.Wait()
+		n.errands.Wait()
 	}
 }
 

@@ -22,21 +22,23 @@ type Kernel struct {
 
 // Close implements Connections. The program at this end is told "connection aborted" at once (SOCK_DESTROY).
 func (k Kernel) Close(ctx context.Context, remote netip.Addr) error {
-	_, err := k.Host.Run(ctx, host.Cmd{Args: []string{"ss", "--kill", "--tcp", "--no-header", "dst", remote.String()}})
+	return k.kill(ctx, "dst", remote.String())
+}
+
+func (k Kernel) kill(ctx context.Context, which ...string) error {
+	_, err := k.Host.Run(ctx, host.Cmd{Args: append([]string{"ss", "--kill", "--tcp", "--numeric", "--no-header"}, which...)})
 	return err
 }
 
 // Dismiss implements Connections.
 func (k Kernel) Dismiss(ctx context.Context, remote netip.Addr) error {
 	which := fmt.Sprintf("dst %s and not ( sport = :%[2]d or dport = :%[2]d or sport = :%[3]d or dport = :%[3]d )", remote, k.Agents, k.Brokers)
-	_, err := k.Host.Run(ctx, host.Cmd{Args: []string{"ss", "--kill", "--tcp", "--no-header", which}})
-	return err
+	return k.kill(ctx, which)
 }
 
 // Abandon implements Connections.
 func (k Kernel) Abandon(ctx context.Context, remote netip.Addr) error {
-	_, err := k.Host.Run(ctx, host.Cmd{Args: []string{"ss", "--kill", "--tcp", "--no-header", "state", "syn-sent", "dst", remote.String()}})
-	return err
+	return k.kill(ctx, "state", "syn-sent", "dst", remote.String())
 }
 
 // table is ours alone.

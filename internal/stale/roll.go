@@ -56,10 +56,16 @@ func (w *watch) callRoll(ctx context.Context, now time.Time) {
 
 // passOver has no new requests go to the absent peers.
 func (w *watch) passOver(ctx context.Context, absent []netip.Addr) {
+	limited, cancel := context.WithTimeout(ctx, rollPatience)
+	defer cancel()
+	w.Absent(limited, absent)
+	w.errands.Go(func() { w.abandon(ctx, absent) })
+}
+
+// abandon has connections that wait for an answer to their first packet go on to another peer, now that no new ones begin there.
+func (w *watch) abandon(ctx context.Context, absent []netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, rollPatience)
 	defer cancel()
-	w.Absent(ctx, absent)
-	// Now that no new connection begins there, those that wait for an answer to their first packet go on to another.
 	for _, p := range absent {
 		if err := w.Connections.Abandon(ctx, p); err != nil {
 			w.Log.Warn("cannot abandon connections", "peer", p, "err", err)

@@ -113,7 +113,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	w := newWatch(o, echo.ask)
-	defer w.asking.Wait()
+	defer w.errands.Wait()
 	defer cancel() // before it waits
 	w.refuse(ctx)  // what an agent before has left
 	w.Yielding(w.yielding)
@@ -151,7 +151,8 @@ func (w *watch) run(ctx context.Context, answers <-chan answer, moved <-chan boo
 			if here {
 				w.beginRoll(ctx, time.Now(), true)
 			}
-			w.closeTo(ctx, w.VIP(), "the virtual address has moved")
+			// That takes a busy machine a second and more, just when the verdict about the former holder is due.
+			w.errands.Go(func() { w.closeTo(ctx, w.VIP(), "the virtual address has moved") })
 		case <-w.contest.next:
 			w.askContest(ctx, time.Now())
 		case <-w.roll.next:
@@ -176,12 +177,13 @@ type watch struct {
 	// acquainted: Acquainted has been told.
 	acquainted bool
 	askOne     func(netip.Addr)
+	// errands run beside the watch, which must go on asking and hearing.
+	errands sync.WaitGroup
 
 	contest contest
 	// Standing aside: see aside.go.
 	partial  *partial
 	words    chan word
-	asking   sync.WaitGroup
 	unheard  netip.Addr // the peer because of which this node stands aside; the zero value: it does not
 	yielding netip.Addr // the peer that may not be heard because of the network, while this node would stand aside; the zero value: none
 	// heardAgain is the first answer of the unheard one since it was silent.

@@ -63,7 +63,7 @@ func (w *watch) pursue(ctx context.Context) {
 	}
 	if about, others, ok := w.missing(); ok && !w.inquiring {
 		w.inquiring = true
-		w.asking.Go(func() {
+		w.errands.Go(func() {
 			f := finding{about, w.allMiss(ctx, others, about)}
 			select {
 			case w.findings <- f:

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +36,7 @@ type site struct {
 type controller struct {
 	address netip.Addr
 	answers chan answer
+	moved   chan bool
 	ears    Ears
 	sockets sockets
 
@@ -50,7 +52,7 @@ type verdict struct{ by, about int }
 func (s *site) start(ctx context.Context, running *sync.WaitGroup, n int) {
 	s.cut, s.late = map[[2]int]bool{}, 2*time.Millisecond
 	for i := range n {
-		s.nodes = append(s.nodes, &controller{address: netip.AddrFrom4([4]byte{198, 18, 0, byte(11 + i)}), answers: make(chan answer, 1<<16), heard: make([]time.Time, n)})
+		s.nodes = append(s.nodes, &controller{address: netip.AddrFrom4([4]byte{198, 18, 0, byte(11 + i)}), answers: make(chan answer, 1<<16), moved: make(chan bool, 1), heard: make([]time.Time, n)})
 	}
 	for i, c := range s.nodes {
 		var peers []netip.Addr
@@ -71,8 +73,8 @@ func (s *site) start(ctx context.Context, running *sync.WaitGroup, n int) {
 		}, func(peer netip.Addr) { s.ask(ctx, i, s.index(peer)) })
 		running.Go(func() {
 			time.Sleep(rand.N(every)) // they tick at a phase of their own
-			w.run(ctx, c.answers, nil)
-			w.asking.Wait()
+			w.run(ctx, c.answers, c.moved)
+			w.errands.Wait()
 		})
 	}
 }
@@ -183,10 +185,15 @@ func noVerdicts() time.Duration { return 0 }
 type sockets struct {
 	mu                 sync.Mutex
 	dismissed, refused []netip.Addr
+	takes              atomic.Int64 // nanoseconds, to close some
 }
 
-func (*sockets) Close(context.Context, netip.Addr) error   { return nil }
-func (*sockets) Abandon(context.Context, netip.Addr) error { return nil }
+func (s *sockets) Close(context.Context, netip.Addr) error {
+	time.Sleep(time.Duration(s.takes.Load()))
+	return nil
+}
+
+func (s *sockets) Abandon(ctx context.Context, remote netip.Addr) error { return s.Close(ctx, remote) }
 
 func (s *sockets) Dismiss(_ context.Context, remote netip.Addr) error {
 	s.mu.Lock()
@@ -276,7 +283,7 @@ func TestWhoIsDead(t *testing.T) {
 	}
 }
 
-// The database stands still until the first of them knows. Whatever the phases of their calls: it is soon after the time.
+// The database stands still until the first of them knows. Whatever the phases of their calls, and though the VIP moves and its connections are slow to close: it is soon after the time.
 func TestTheDeadAreKnownSoon(t *testing.T) {
 	const deadAfter = 200 * time.Millisecond
 	for range 50 {
@@ -284,6 +291,10 @@ func TestTheDeadAreKnownSoon(t *testing.T) {
 			time.Sleep(rand.N(every))
 			cut := time.Now()
 			s.set(func() { s.nodes[0].off = true })
+			for i, n := range s.nodes[1:] {
+				n.sockets.takes.Store(int64(time.Second))
+				n.moved <- i == 0
+			}
 			time.Sleep(time.Second)
 			s.mu.Lock()
 			defer s.mu.Unlock()

@@ -29,11 +29,12 @@ const (
 	factModels   = "cpu_models"   // those of goodModels that guests can have
 )
 
-// goodModels are those that nines suggests, the newest of each maker first. They have the means against Spectre, and lack TSX where updates of the microcode take it away.
+// goodModels are those that nines suggests, the newest of each maker first. All but the last two have the means against Spectre, and lack TSX where updates of the microcode take it away.
 var goodModels = []string{
 	"GraniteRapids", "SapphireRapids", "Icelake-Server-noTSX", "Cascadelake-Server-noTSX", "Skylake-Server-noTSX-IBRS",
 	"EPYC-Genoa", "EPYC-Milan", "EPYC-Rome", "EPYC-IBPB",
 	"Skylake-Client-noTSX-IBRS", "Broadwell-noTSX-IBRS", "Haswell-noTSX-IBRS", "IvyBridge-IBRS", "SandyBridge-IBRS", "Westmere-IBRS", "Nehalem-IBRS",
+	"Westmere", "Nehalem",
 }
 
 // processor is that of a compute, as guests can have it.
