@@ -48,6 +48,9 @@ const (
 func (l *Leader) evacuations() *duty {
 	e := &evacuator{Leader: l, since: time.Now()}
 	e.nodes = func(ctx context.Context, c *model.Cluster) []api.NodeStatus {
+		if e.noted { // the news is its BMC's to tell, and to ask its agent once more would take this long
+			return l.snapshot(ctx, c, api.AnswerTimeout)
+		}
 		return l.snapshot(ctx, c, evacuateEvery/2)
 	}
 	e.reach, e.power, e.switchPower = e.askReach, e.askPower, e.orderPower
@@ -60,6 +63,7 @@ type evacuator struct {
 	since     time.Time         // it leads
 	rests     bool              // computes are lost, and nothing has changed
 	silent    bool              // a compute is, not long enough to be dead
+	noted     bool              // the last look found one lost, and none was before
 	instances service.Instances // nil: not opened
 
 	// Tests have others: what the agents say, whether other machines reach a silent one, what its BMC says, and the order to switch its power.
@@ -101,6 +105,7 @@ func (e *evacuator) look(ctx context.Context) (action, error) {
 		return action{}, err
 	}
 	next, moves := evacuation.Next(v, record)
+	e.noted = len(record.Lost) == 0 && len(next.Lost) > 0
 	changed := !same(next, record)
 	if !changed && len(moves) == 0 {
 		e.rests = len(next.Lost) > 0
@@ -153,7 +158,7 @@ func (e *evacuator) view(ctx context.Context, c *model.Cluster, of service.Evacu
 	for _, n := range c.With(model.RoleCompute) {
 		_, lost := record.Lost[n.Name]
 		silent := !answers[n.Name] && !lost && c.InstanceHA.Evacuates()
-		ripe := silent && record.Ripe(n.Name, v.Asked)
+		ripe := silent && record.Ripe(n.Name, time.Now())
 		e.silent = e.silent || silent && !ripe
 		trouble = trouble || lost || ripe
 		v.Computes = append(v.Computes, evacuation.Compute{Name: n.Name, Answers: answers[n.Name], Admits: admits[n.Name]})
@@ -190,7 +195,7 @@ func (e *evacuator) closer(ctx context.Context, c *model.Cluster, of service.Eva
 			all.Go(func() { o.Power, o.Trouble = e.power(ctx, n) })
 		}
 	}
-	all.Wait()
+	defer all.Wait()
 	if err := e.addInstances(ctx, c, of, record, v); err != nil {
 		e.instances = nil // the next look logs in anew
 		e.Log.Debug("evacuation: the instances are not known", "err", err)

@@ -254,7 +254,7 @@ func (s *Service) judgeDaemon(c *model.Cluster, d Daemon, reports map[string]rep
 func keptFromWork(d Daemon, node string, r report) []health.Condition {
 	var out []health.Condition
 	if slices.Contains(r.kept, ForcedDown) {
-		out = append(out, health.Condition{Code: "daemon-forced-down", Severity: health.Warning, Node: node, Text: d.Reports + " reports, and is taken for dead because an operator said so",
+		out = append(out, health.Condition{Code: "daemon-forced-down", Severity: health.Warning, Node: node, Text: d.Reports + " reports, and is taken for dead because it was forced down",
 			Hint: fmt.Sprintf("if the node is well again: 'openstack compute service set --up %s %s'", node, d.Reports)})
 	}
 	if slices.Contains(r.kept, Disabled) {

@@ -21,7 +21,7 @@ func TestCloud(t *testing.T) {
 	var things string
 	part(t, cluster, "proved by use", func(t *testing.T) { things = smoked(t, cluster) })
 	part(t, cluster, "used in a browser", func(t *testing.T) { browsed(t, things) })
-	part(t, cluster, "an instance runs on while its compute reboots", func(t *testing.T) { rebooted(t, cluster, things) })
+	part(t, cluster, "an instance leaves its compute and comes back", func(t *testing.T) { drainedAndFilled(t, cluster, things) })
 	part(t, cluster, "nothing of it stays", func(t *testing.T) { cleaned(t, cluster) })
 	part(t, cluster, "volumes with snapshots", volumesWithSnapshots)
 	part(t, cluster, "computes hear what libvirt says", hearLibvirt)

@@ -16,7 +16,7 @@ func TestMaintenance(t *testing.T) {
 	things := smoked(t, cluster)
 	t.Cleanup(func() { nines(t, 5*time.Minute, "-c", cluster, "smoke", "--clean") })
 	t.Run("drain", func(t *testing.T) { drainedAndFilled(t, cluster, things) })
-	t.Run("reboot", func(t *testing.T) { rebooted(t, cluster, things) })
+	t.Run("reboot", func(t *testing.T) { maintained(t, cluster, hosted(t, things), "node", "reboot") })
 	t.Run("upgrade", func(t *testing.T) { upgraded(t, cluster, things) })
 	t.Run("processor", func(t *testing.T) { namedProcessor(t, cluster, things) })
 }
@@ -36,10 +36,6 @@ func drainedAndFilled(t *testing.T, cluster, things string) {
 			}
 		})
 	}
-}
-
-func rebooted(t *testing.T, cluster, things string) {
-	maintained(t, cluster, hosted(t, things), "node", "reboot")
 }
 
 // upgraded has a compute take some of its packages for old ones, among them those whose scripts write configuration.

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 # Written by nines: changes are drift and will be undone.
 #
-# nova-compute, with six things put right that Nova 31 does.
+# nova-compute, with seven things put right that Nova 31 does.
 import functools
+import pkgutil
 import sys
 import time
 
@@ -111,7 +112,23 @@ def only_copies(method):
     return checked
 
 
+# What needs root is done by three daemons, and each is started when it is first needed, which takes seconds. A compute that has stood empty is the first choice for the
+# instances of a dead one, and they would wait for that.
+def with_privileges(method):
+    @functools.wraps(method)
+    def started(self, *args, **kwargs):
+        for name in "nova.privsep:sys_admin_pctxt", "os_brick.privileged:default", "vif_plug_ovs.privsep:vif_plug":
+            try:
+                pkgutil.resolve_name(name).start()
+            except Exception as error:  # its first use tries again
+                manager.LOG.warning("%s was not started: %s", name, error)
+        return method(self, *args, **kwargs)
+
+    return started
+
+
 for check, name in (
+    (with_privileges, "pre_start_hook"),
     (only_own, "start_instance"),
     (only_own, "reboot_instance"),
     (only_new, "rebuild_instance"),

@@ -23,6 +23,9 @@ class ComputeManager:
 
     reboot_instance = rebuild_instance = start_instance
 
+    def pre_start_hook(self, service_ref):
+        return service_ref
+
     def _destroy_evacuated_instances(self, context, nodes):
         return sorted(r.id for r in records if r.status != "completed")
 
@@ -60,6 +63,8 @@ parts = {
     "nova.virt.libvirt.driver": dict(LibvirtDriver=type("LibvirtDriver", (), {})),
     "nova.virt.libvirt.host": dict(Host=Host),
     "nova.virt.libvirt.utils": dict(),
+    "nova.privsep": dict(sys_admin_pctxt=mock.Mock()),
+    "vif_plug_ovs.privsep": dict(vif_plug=mock.Mock()),
     "oslo_utils.timeutils": dict(),
 }
 for name, content in parts.items():
@@ -117,3 +122,8 @@ for uuid, want in ("old", "srv17.example.com"), ("new", "cmp1"):
 # What was asked of a compute while the instance was there.
 assert ComputeManager().start_instance(None, instances["back"]) == "started"
 assert ComputeManager().start_instance(None, instances["away"]) is None
+
+# Daemons with privileges are there before the first instance. One that cannot be had, here os-brick's, keeps neither the others nor the compute from starting.
+assert ComputeManager().pre_start_hook("service") == "service"
+parts["nova.privsep"]["sys_admin_pctxt"].start.assert_called_once()
+parts["vif_plug_ovs.privsep"]["vif_plug"].start.assert_called_once()
