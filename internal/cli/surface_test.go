@@ -32,6 +32,7 @@ import (
 	"nines/internal/health/healthtest"
 	"nines/internal/history"
 	"nines/internal/lab"
+	"nines/internal/maintenance"
 	"nines/internal/model"
 	"nines/internal/openstack/storage/move"
 	"nines/internal/service/nova"
@@ -187,7 +188,9 @@ var printed = []struct {
 	{"nines lab status", "newLabStatusCommand", lab.Status{}},
 	{"nines measure", "newMeasureCommand", check.Measured{}},
 	{"nines node drain", "drainNode", nova.Drained{}},
-	{"nines node undrain", "undrainNode", nova.Compute{}},
+	{"nines node undrain", "undrainNode", nova.Undrained{}},
+	{"nines node reboot", "goRound", []maintenance.Result{}},
+	{"nines upgrade computes", "goRound", []maintenance.Result{}},
 	{"nines plan", "newPlanCommand", api.PlanReply{}},
 	{"nines recover", "recover", heal.Record{}},
 	{"nines recover --explain", "explainRecovery", api.Recovery{}},

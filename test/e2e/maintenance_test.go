@@ -86,6 +86,7 @@ func namedProcessor(t *testing.T, cluster, things string) {
 	on(t, vm.Host, "! grep Abacus /etc/nova/nova.conf")
 	edit(t, cluster, func(text string) string { return strings.Replace(text, "Abacus", "Nehalem", 1) })
 	must(t, 5*time.Minute, "-c", cluster, "apply", "--yes")
+	on(t, vm.Host, "until journalctl -u nova-compute -I | grep -q compute_fanout; do sleep 1; done") // while it starts it drops a reboot
 	openstack(t, "server reboot --hard --wait "+vm.Name)
 	goesOn(t, things)
 	drainedAndFilled(t, cluster, things)

@@ -10,6 +10,7 @@ import time
 from nova.cmd.compute import main  # replaces parts of Python: before anything else
 
 import libvirt
+import nova.utils
 from nova import conf, context as contexts, exception
 from nova.compute import manager, task_states
 from nova.objects import compute_node as nodes
@@ -115,13 +116,16 @@ def only_copies(method):
 # What needs root is done by three daemons, and each is started when it is first needed, which takes seconds. A compute that has stood empty is the first choice for the
 # instances of a dead one, and they would wait for that.
 def with_privileges(method):
-    @functools.wraps(method)
-    def started(self, *args, **kwargs):
+    def start():
         for name in "nova.privsep:sys_admin_pctxt", "os_brick.privileged:default", "vif_plug_ovs.privsep:vif_plug":
             try:
                 pkgutil.resolve_name(name).start()
             except Exception as error:  # its first use tries again
                 manager.LOG.warning("%s was not started: %s", name, error)
+
+    @functools.wraps(method)
+    def started(self, *args, **kwargs):
+        nova.utils.spawn(start)
         return method(self, *args, **kwargs)
 
     return started

@@ -63,6 +63,7 @@ parts = {
     "nova.virt.libvirt.driver": dict(LibvirtDriver=type("LibvirtDriver", (), {})),
     "nova.virt.libvirt.host": dict(Host=Host),
     "nova.virt.libvirt.utils": dict(),
+    "nova.utils": dict(spawn=lambda work: work()),
     "nova.privsep": dict(sys_admin_pctxt=mock.Mock()),
     "vif_plug_ovs.privsep": dict(vif_plug=mock.Mock()),
     "oslo_utils.timeutils": dict(),
