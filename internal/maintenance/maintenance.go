@@ -6,7 +6,6 @@ package maintenance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -184,7 +183,7 @@ func (t *turn) reboot(ctx context.Context, emit progress.Emit) error {
 		if now, err := t.Machines.BootID(ctx, t.Node); err != nil || now != before {
 			return err
 		}
-		return errors.New("it has not shut down")
+		return &stopped{"it has not shut down", "'systemctl list-jobs' there shows what it waits for"}
 	})
 }
 

@@ -114,6 +114,7 @@ func TestRollCall(t *testing.T) {
 			calls, told := 0, 0
 			w := &watch{silence: s, Options: Options{Ears: &Ears{}, DeadAfter: noVerdicts, Peers: []netip.Addr{one}, Connections: untouched{t, tc.absent},
 				Absent: func(_ context.Context, peers []netip.Addr) { absent, told = peers, told+1 }}}
+			defer w.errands.Wait()
 			w.askOne = func(netip.Addr) { calls++ }
 			w.beginRoll(t.Context(), now, true)
 			for i := 0; w.roll.next != nil; i++ {
@@ -147,6 +148,7 @@ func TestRollCallForWhoFallsSilent(t *testing.T) {
 			}
 			absent++
 		}}}
+	defer w.errands.Wait()
 	w.askOne = func(netip.Addr) {}
 	live := func(long time.Duration, there ...netip.Addr) {
 		for end := now.Add(long); now.Before(end); now = now.Add(rollEvery) {
