@@ -3,10 +3,12 @@ package prometheus
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"nines/internal/model"
+	"nines/internal/plan"
 	"nines/internal/secret"
 	"nines/internal/service"
 	"nines/internal/service/servicetest"
@@ -27,6 +29,18 @@ func TestGoldenFiles(t *testing.T) {
 		if !strings.HasPrefix(r.Node, "ctl") {
 			t.Errorf("%s is not on a controller", r.ID)
 		}
+	}
+}
+
+// Files are written side by side, and amtool validates one of them meanwhile.
+func TestAmtoolFindsWhatItsSettingsName(t *testing.T) {
+	all, err := New(watching).Resources(servicetest.Cluster(), secret.Map{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings, named := plan.Make(Name, "ctl2", "file", "amtool.yml"), plan.Make(Name, "ctl2", "file", "amtool-http.yml")
+	if !slices.ContainsFunc(all, func(r plan.Resource) bool { return r.ID == settings && slices.Contains(r.After, named) }) {
+		t.Errorf("%s does not wait for %s", settings, named)
 	}
 }
 

@@ -139,8 +139,9 @@ func node(c *model.Cluster, n model.Node, watch Watch, secrets secret.Source) ([
 	out[len(out)-1].After = append(out[len(out)-1].After, scrape, rules) // which the validation reads
 	gossip := file(folder+"gossip.yml", "gossip.yml")
 	routes := file(folder+"alertmanager.yml", "alertmanager.yml", "amtool", "check-config", "{}")
+	access := file(folder+"amtool-http.yml", "amtool-http.yml")
 	file("/etc/prometheus/amtool.yml", "amtool.yml")
-	file(folder+"amtool-http.yml", "amtool-http.yml")
+	out[len(out)-1].After = append(out[len(out)-1].After, access) // amtool validates nothing while its settings name a file that is not there
 	dropin, dropinAlertmanager := file(units+Unit+".d/nines.conf", "prometheus.conf"), file(units+UnitAlertmanager+".d/nines.conf", "alertmanager.conf")
 
 	unit := func(name, ready string, restart, reload []plan.ID, after ...plan.ID) plan.ID {
