@@ -21,10 +21,10 @@ const cgroupTop = "nines-lab"
 
 // Real-time bandwidth in microseconds per second. Kernels with real-time group
 // scheduling refuse real-time priority (keepalived uses it) in a group that has
-// none. A group's share must fit into its parent's: a lab has enough for three controllers, and nothing else gets any.
+// none. A group's share must fit into its parent's: a lab has enough for its controllers, the spare ones too, and nothing else gets any.
 const (
 	realTimeTop     = 900_000
-	realTimeLab     = 300_000
+	realTimeLab     = 100_000 // for each controller
 	realTimeNode    = 95_000
 	realTimeMachine = 90_000
 )
@@ -208,7 +208,7 @@ const realTimePatience = 3 * time.Second
 // giveRealTime gives a machine's group its share of real time, where the hierarchy has one to give. The kernel counts a removed group for some time
 // longer, so this has patience. All or nothing: with none, keepalived runs at normal priority. A part of a share
 // is worse: with 3 ms a second it sends its advertisements once a second, and two controllers have the VIP.
-func giveRealTime(lab string, member ...string) {
+func giveRealTime(lab string, controllers int, member ...string) {
 	all, err := hierarchies("/proc/thread-self/mountinfo")
 	if err != nil {
 		return
@@ -218,7 +218,7 @@ func giveRealTime(lab string, member ...string) {
 		dir := h.mount
 		for depth, part := range append([]string{cgroupTop, lab}, member...) {
 			dir = filepath.Join(dir, part)
-			if !allowRealTime(dir, []int{realTimeTop, realTimeLab, realTimeNode, realTimeMachine}[depth], deadline) {
+			if !allowRealTime(dir, []int{realTimeTop, controllers * realTimeLab, realTimeNode, realTimeMachine}[depth], deadline) {
 				break // below it there is nothing to share
 			}
 		}

@@ -79,6 +79,16 @@ type nodeSpec struct {
 
 func (n nodeSpec) role() model.Role { return cmp.Or(n.Role, model.RoleController) }
 
+// controllerCount counts the spare machines too.
+func (l *Lab) controllerCount() (count int) {
+	for _, n := range l.state.Nodes {
+		if n.role() == model.RoleController {
+			count++
+		}
+	}
+	return count
+}
+
 // Find returns the lab of that name, or ErrNotFound.
 func Find(name string) (*Lab, error) {
 	if err := checkName(name); err != nil {

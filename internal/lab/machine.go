@@ -221,7 +221,7 @@ func (l *Lab) machineCommand(node nodeSpec, console string) (*exec.Cmd, error) {
 		return nil, err
 	}
 	if node.role() == model.RoleController { // keepalived runs in real time
-		giveRealTime(l.Name(), node.Name, machineMember)
+		giveRealTime(l.Name(), l.controllerCount(), node.Name, machineMember)
 	}
 	args, err = joining(append([]string{"/bin/sh", "-c", rebootScript, "sh"}, args...), l.Name(), node.Name, watchMember)
 	if err != nil {
