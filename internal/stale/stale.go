@@ -139,6 +139,9 @@ func Run(ctx context.Context, o Options) error {
 func (w *watch) run(ctx context.Context, answers <-chan answer, moved <-chan bool) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
+	due := make(chan struct{}, 1)
+	defer close(due)
+	w.errands.Go(func() { w.closeToVIP(ctx, due) })
 	for {
 		select {
 		case <-ctx.Done():
@@ -151,8 +154,10 @@ func (w *watch) run(ctx context.Context, answers <-chan answer, moved <-chan boo
 			if here {
 				w.beginRoll(ctx, time.Now(), true)
 			}
-			// That takes a busy machine a second and more, just when the verdict about the former holder is due.
-			w.errands.Go(func() { w.closeTo(ctx, w.VIP(), "the virtual address has moved") })
+			select {
+			case due <- struct{}{}:
+			default: // it is due already
+			}
 		case <-w.contest.next:
 			w.askContest(ctx, time.Now())
 		case <-w.roll.next:
@@ -165,6 +170,14 @@ func (w *watch) run(ctx context.Context, answers <-chan answer, moved <-chan boo
 			w.judge(ctx, time.Now())
 			w.ask()
 		}
+	}
+}
+
+// closeToVIP closes the connections to the virtual address whenever that is due: once for all moves since it last began. It takes a busy machine a second
+// and more, just when the verdict about the former holder is due.
+func (w *watch) closeToVIP(ctx context.Context, due <-chan struct{}) {
+	for range due {
+		w.closeTo(ctx, w.VIP(), "the virtual address has moved")
 	}
 }
 

@@ -186,9 +186,11 @@ type sockets struct {
 	mu                 sync.Mutex
 	dismissed, refused []netip.Addr
 	takes              atomic.Int64 // nanoseconds, to close some
+	closings           atomic.Int64
 }
 
 func (s *sockets) Close(context.Context, netip.Addr) error {
+	s.closings.Add(1)
 	time.Sleep(time.Duration(s.takes.Load()))
 	return nil
 }
@@ -303,6 +305,22 @@ func TestTheDeadAreKnownSoon(t *testing.T) {
 			}
 		})
 	}
+}
+
+// An address that flaps because machines are busy must not make them busier.
+func TestMovesInARowAreOneClosing(t *testing.T) {
+	onSite(t, 3, 200*time.Millisecond, func(s *site) {
+		n := s.nodes[0]
+		n.sockets.takes.Store(int64(time.Second))
+		for range 50 {
+			n.moved <- false
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(5 * time.Second)
+		if got := n.sockets.closings.Load(); got != 2 {
+			t.Errorf("%d closings, want one for the first move and one for all that came meanwhile", got)
+		}
+	})
 }
 
 func TestClientsLeaveTheDeadUntilItAnswers(t *testing.T) {
