@@ -34,6 +34,9 @@ func TestCloud(t *testing.T) {
 	part(t, cluster, "every service is up again", allUp)
 	part(t, cluster, "keepalived has its processor", realTime)
 
+	if os.Getenv(upEnv) != "" {
+		return
+	}
 	must(t, 5*time.Minute, "lab", "down", "--name", labName)
 	gone(t, labName)
 }

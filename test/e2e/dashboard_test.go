@@ -21,6 +21,7 @@ func browsed(t *testing.T, things string) {
 	d := &dashboard{browser: openBrowser(t), things: things}
 	d.logIn()
 	instance := d.launch()
+	defer openstack(t, "server delete --wait "+instance) // later parts count on the smoke test's instance alone
 	d.typeInto(instance)
 	for panel, thing := range map[string]string{"volumes": "volume", "networks": "network", "routers": "router", "stacks": "stack"} {
 		d.lookAt(panel, d.things+thing)
