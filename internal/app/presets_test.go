@@ -24,7 +24,6 @@ evs.join_retrans_period=PT0.3S
 gmcast.peer_timeout=PT3S
 net_ticktime = 15
 default-server inter 1s fastinter 250ms downinter 1s fall 4 rise 2
-default-server fall 6
 advert_int 0.1`,
 	model.PresetKolla:     others,
 	model.PresetReference: others,
@@ -39,11 +38,10 @@ evs.join_retrans_period=PT1S
 gmcast.peer_timeout=PT3S
 net_ticktime = 60
 default-server inter 2s fastinter 2s downinter 2s fall 5 rise 2
-default-server fall 7
 advert_int 1`
 
 // decided finds in a file what a preset decides.
-var decided = regexp.MustCompile(`(?m)^[^#\n]*?(advert_int \S+|default-server inter .*rise \d+|default-server fall \d+|net_ticktime = \d+)`)
+var decided = regexp.MustCompile(`(?m)^[^#\n]*?(advert_int \S+|default-server inter .*rise \d+|net_ticktime = \d+)`)
 
 // detector finds the values of Galera's failure detector, which stand on one line.
 var detector = regexp.MustCompile(`(?:evs\.\w+|gmcast\.peer_timeout) ?= ?[A-Z0-9.]+`)

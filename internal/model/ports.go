@@ -62,6 +62,8 @@ const (
 	PathCert    = PathConfig + "/tls/node.pem" // certificate of the node, server and client use
 	PathKey     = PathConfig + "/tls/node.key"
 	PathVIPFile = PathRun + "/vip-guard" // "0": may hold the VIP; "-254": must not
+	// PathPython has what the services of OpenStack need put right in Python itself.
+	PathPython = "/usr/local/lib/nines/python"
 	// PathDepot is the repository that a controller keeps for others; it can be read there with restic.
 	PathDepot = PathState + "/backup"
 	// PathRevived is where a copy of the database is brought back to life. The database's own user has to reach it.

@@ -112,7 +112,7 @@ func (s *Service) Listeners(*model.Cluster) []service.Listener {
 	var out []service.Listener
 	for i, w := range s.Desc.APIs {
 		l := service.Listener{Name: s.Desc.Service, Port: cmp.Or(w.PublicPort, w.Port), BackendPort: w.Port, Health: s.Desc.Service,
-			HTTP: true, BackendTLS: true, Probe: w.Health}
+			HTTP: true, BackendTLS: true, Probe: w.Health, MaxConn: w.maxConn()}
 		if i == 0 {
 			l.Public = true // the one in the catalogue
 		} else {

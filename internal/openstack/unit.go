@@ -61,9 +61,9 @@ func (w WSGI) Files(c *model.Cluster, n model.Node, mount string) ([]plan.File, 
 	}
 	unit, err := Render(templates, "api.service.tmpl", struct {
 		WSGI
-		Mount, Await, NoProxy          string
+		Mount, Await, NoProxy, Python  string
 		RuntimeDirectory, State, Ready string
-	}{w, mount, w.await(c, n), NoProxy(c), runtimeDirectory(w.Unit), stateFile(w.Unit), ready})
+	}{w, mount, w.await(c, n), NoProxy(c), model.PathPython, runtimeDirectory(w.Unit), stateFile(w.Unit), ready})
 	if err != nil {
 		return nil, err
 	}
@@ -109,6 +109,14 @@ func await(c *model.Cluster, n model.Node, broker bool) string {
 		all += fmt.Sprintf(" && : </dev/tcp/%s/%d", n.Address(), model.PortAMQP)
 	}
 	return fmt.Sprintf("/usr/bin/timeout 80 /bin/bash -c 'exec 9<> <(:); until %s; do read -t 0.5 -u 9; done 2>/dev/null'", all)
+}
+
+// maxConn is how many requests HAProxy sends at a time. Those beyond the threads wait for their handshake, and HAProxy begins it anew every half second: without a
+// bound a crowd has both sides do nothing else. A few may wait, because a server that has just returned gets only a part of its bound.
+func (w WSGI) maxConn() int {
+	const waiting = 8
+	w = w.atLeast()
+	return w.Processes*w.Threads + waiting
 }
 
 func (w WSGI) atLeast() WSGI {
@@ -205,10 +213,10 @@ func (d Daemon) File(c *model.Cluster, n model.Node, broker bool) (plan.File, er
 	}
 	unit, err := Render(templates, "daemon.service.tmpl", struct {
 		Daemon
-		Behind                                            bool
-		Name                                              string
-		Command, Uses, Prepare, Admission, Await, NoProxy string
-	}{d, d.behind(), cmp.Or(d.Called, n.Name), d.command(c, n), strings.Join(d.Uses, " "), strings.Join(d.Prepare, " "), admission, d.await(c, n, broker), NoProxy(c)})
+		Behind                                                    bool
+		Name                                                      string
+		Command, Uses, Prepare, Admission, Await, NoProxy, Python string
+	}{d, d.behind(), cmp.Or(d.Called, n.Name), d.command(c, n), strings.Join(d.Uses, " "), strings.Join(d.Prepare, " "), admission, d.await(c, n, broker), NoProxy(c), model.PathPython})
 	if err != nil {
 		return plan.File{}, fmt.Errorf("%s: %w", d.Unit, err)
 	}

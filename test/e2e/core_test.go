@@ -23,6 +23,7 @@ func TestCore(t *testing.T) {
 		}
 	})
 	part(t, cluster, "requests follow each other on a connection", followed)
+	part(t, cluster, "a connection that breaks takes no other one with it", breaksAlone)
 	part(t, cluster, "second apply changes nothing", func(t *testing.T) { unchanged(t, cluster) })
 	part(t, cluster, "the control plane is saved by itself", func(t *testing.T) { savesItself(t, cluster) })
 	part(t, cluster, "users have an address of their own", func(t *testing.T) { ownAddress(t, cluster) })

@@ -100,7 +100,12 @@ func (s *Service) nodeResources(c *model.Cluster, n model.Node, names []byte) ([
 	} else {
 		out = sourceResources(c, n)
 	}
-	out = append(out, hosts, action(n, "cloud-init-hosts"))
+	python, err := file(n, "python", model.PathPython+"/sitecustomize.py", "sitecustomize.py.tmpl", nil)
+	if err != nil {
+		return nil, err
+	}
+	python.Provides = []string{service.CapPackages} // so it is there before any program that reads it
+	out = append(out, hosts, python, action(n, "cloud-init-hosts"))
 	upgrades, err := upgradeResources(n)
 	if err != nil {
 		return nil, err

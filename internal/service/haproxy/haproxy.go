@@ -194,7 +194,6 @@ type listenerView struct {
 	// Moves is the address whose writer counts, and the one that is about to take its place; empty: the VIP stays.
 	Moves   []netip.Addr
 	Shared  bool // the table of the writer is shared among peers
-	Fall    int  // failed checks until a server is down
 	Inter   string
 	Servers []serverView
 }
@@ -223,8 +222,7 @@ func newView(c *model.Cluster, n model.Node, ls []service.Listener, password str
 		servers = append(servers, serverView{Name: m.Name, Address: a, CA: model.PathCA, HealthPort: model.PortHealth})
 	}
 	for _, l := range ls {
-		lv := listenerView{Listener: l, Servers: servers, Shared: len(v.Peers) > 1, Fall: t.Fall + 2,
-			Inter: millis(t.Inter)}
+		lv := listenerView{Listener: l, Servers: servers, Shared: len(v.Peers) > 1, Inter: millis(t.Inter)}
 		for _, a := range c.VIP.Addresses() {
 			if !a.Public || l.Public {
 				lv.VIPs = append(lv.VIPs, a.Prefix.Addr())

@@ -89,8 +89,8 @@ func New() *Service {
 func (s *Service) Listeners(c *model.Cluster) []service.Listener {
 	ls := s.Service.Listeners(c)
 	ls[0].Files = service.Files{Paths: []string{static + "/"}}
-	// Pages take long to make, and the first of each process takes seconds.
-	ls[0].ConnectTimeout = 3 * time.Second
+	// Pages take long to make, and the first of each process takes seconds: longer than a request may wait in HAProxy's queue.
+	ls[0].ConnectTimeout, ls[0].MaxConn = 3*time.Second, 0
 	return ls
 }
 
