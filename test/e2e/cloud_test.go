@@ -225,11 +225,19 @@ func cutUnderUse(t *testing.T, cluster string) {
 	if len(victim) != 1 {
 		t.Fatalf("the VIP is on %v", victim)
 	}
-	loop := begin(t, "-c", cluster, "smoke", "--loop", "--for", "2m30s", "--limit", "1m", "--json")
+	loop := begin(t, "-c", cluster, "smoke", "--loop", "--for", "10m", "--limit", "1m", "--json")
 	loop.says(t, 5*time.Minute, "start   make volume") // it has made what it needs
+	begun := func() int { return strings.Count(loop.stderr.String(), " start ") }
+	before, until := begun(), time.Now().Add(150*time.Second)
 	must(t, time.Minute, "lab", "power", "cut", victim[0], "--name", labName)
 	time.Sleep(20 * time.Second)
 	must(t, 2*time.Minute, "lab", "power", "on", victim[0], "--name", labName)
+	time.Sleep(time.Until(until))
+	// The operation under way comes to its end, and a slow machine gets the time for ten.
+	for last := max(begun(), before+9); begun() <= last && len(loop.ended) == 0; {
+		time.Sleep(100 * time.Millisecond)
+	}
+	_ = loop.cmd.Process.Signal(os.Interrupt) // it may have ended by itself
 	loop.wait(t, 8*time.Minute)
 	got := decode[loopReport](t, loop.stdout.String())
 	t.Logf("%d operations, failed: %+v", got.Count, got.Failures)
