@@ -137,9 +137,8 @@ func (w *watchers) stop() {
 }
 
 func (w *watchers) observe(ctx context.Context, name string, o service.Observer, env service.Env) {
-	every := time.NewTicker(o.Interval())
-	defer every.Stop()
 	for {
+		asked := time.Now()
 		obs, answered := once(ctx, o, env)
 		if ctx.Err() != nil {
 			return // the cluster may have no such service any more
@@ -149,11 +148,12 @@ func (w *watchers) observe(ctx context.Context, name string, o service.Observer,
 			w.miss(name, patience-1)
 			obs.Late, obs.Reason = false, "all its processes are stopped (SIGSTOP)"
 		}
-		w.keep(name, o.Interval(), obs, answered)
+		interval := max(o.Interval(), obs.Rest)
+		w.keep(name, interval, obs, answered)
 		select {
 		case <-ctx.Done():
 			return
-		case <-every.C:
+		case <-time.After(interval - time.Since(asked)):
 		}
 	}
 }

@@ -53,8 +53,13 @@ func (s *Service) Ask(ctx context.Context, env service.Env, unit string, port in
 	if err := s.client.Get(ctx, env.Host, "https://"+HostPort(env.Node.Address(), port)+path); err != nil {
 		return s.down(unit, Silent(err))
 	}
-	return service.Observation{Serving: true, Reason: fmt.Sprintf("answered in %d ms", s.now().Sub(start).Milliseconds())}
+	took := s.now().Sub(start)
+	return service.Observation{Serving: true, Reason: fmt.Sprintf("answered in %d ms", took.Milliseconds()), Rest: rest(took)}
 }
+
+// rest has a busy API asked less often: the checks of all APIs are a good part of what a controller does by itself, and its users need the processor now. Meanwhile
+// HAProxy leaves one that dies or freezes, as it takes no connection.
+func rest(took time.Duration) time.Duration { return min(30*took, 3*time.Second) }
 
 func (s *Service) down(unit, reason string) service.Observation {
 	return service.Observation{Reason: reason, Conditions: []health.Condition{{

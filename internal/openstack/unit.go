@@ -213,10 +213,9 @@ func (d Daemon) File(c *model.Cluster, n model.Node, broker bool) (plan.File, er
 	}
 	unit, err := Render(templates, "daemon.service.tmpl", struct {
 		Daemon
-		Behind                                                    bool
 		Name                                                      string
 		Command, Uses, Prepare, Admission, Await, NoProxy, Python string
-	}{d, d.behind(), cmp.Or(d.Called, n.Name), d.command(c, n), strings.Join(d.Uses, " "), strings.Join(d.Prepare, " "), admission, d.await(c, n, broker), NoProxy(c), model.PathPython})
+	}{d, cmp.Or(d.Called, n.Name), d.command(c, n), strings.Join(d.Uses, " "), strings.Join(d.Prepare, " "), admission, d.await(c, n, broker), NoProxy(c), model.PathPython})
 	if err != nil {
 		return plan.File{}, fmt.Errorf("%s: %w", d.Unit, err)
 	}
