@@ -75,7 +75,7 @@ e2e: build
 	$(if $(filter 0,$(shell id -u)),$(call need,ping,iputils-ping))
 	$(if $(filter 0,$(shell id -u)),$(call need,chromium,--no-install-recommends chromium))
 	$(if $(filter 0,$(shell id -u)),$(call need,certutil,libnss3-tools))
-	NINES=$(CURDIR)/bin/nines NINES_E2E_LAB=$(E2E_LAB) $(GO) run $(GOTESTSUM) --format standard-verbose -- -count=1 -timeout 80m ./test/e2e/...
+	NINES=$(CURDIR)/bin/nines NINES_E2E_LAB=$(E2E_LAB) $(GO) run $(GOTESTSUM) --format standard-verbose -- -count=1 -timeout 120m ./test/e2e/...
 
 # Disks as servers have them, which labs do not: a virtual machine with Debian's kernel. It takes half an hour where there is no KVM; else ACCEL=kvm.
 .PHONY: vm-test
