@@ -96,7 +96,7 @@ func TestServiceThatRestsIsBelievedMeanwhile(t *testing.T) {
 		})
 		defer w.stop()
 		time.Sleep(119 * time.Second)
-		if seen := w.all()[moody{}.Name()]; !seen.Serving || asked.Load() != 2 {
+		if seen := w.all()[moody{}.Name()]; !seen.Serving || asked.Load() != 4 { // the service and its part, twice each
 			t.Errorf("asked %d times: %+v", asked.Load(), seen)
 		}
 	})
