@@ -37,8 +37,8 @@ func TestMembers(t *testing.T) {
 		counted(t, cluster, 3)
 	})
 	part(t, cluster, "three become five, and the leader dies meanwhile", func(t *testing.T) {
+		leads := decode[status](t, nines(t, time.Minute, "-c", cluster, "status", "--json").stdout).Leader
 		controllers(t, cluster, 1, 2, 3, 4, 5)
-		leads := decode[status](t, must(t, time.Minute, "-c", cluster, "status", "--json")).Leader
 		serving(t, func() {
 			apply := begin(t, "-c", cluster, "apply", "--yes")
 			apply.says(t, 10*time.Minute, "start mariadb.service")
