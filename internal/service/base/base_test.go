@@ -73,6 +73,9 @@ func TestPackagesCanAlwaysBeInstalled(t *testing.T) {
 		c.Packages.Source = source
 		provided := map[string]bool{}
 		for _, r := range resources(t, c) {
+			if r.ID == plan.Make(name, r.Node, "file", "python") {
+				continue // packages wait for it too, but it is no source of them
+			}
 			for _, p := range r.Provides {
 				provided[p] = true
 			}
