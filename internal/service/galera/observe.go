@@ -170,7 +170,7 @@ func observation(st status) service.Observation {
 		o.Conditions = append(o.Conditions, health.Condition{Code: "galera-not-synced", Severity: health.Warning, Text: "the member is " + st["wsrep_local_state_comment"],
 			Hint: "it is being brought up to date by another member; wait"})
 	case st.number("wsrep_local_state") == stateDonor:
-		o.Conditions = append(o.Conditions, health.Condition{Code: "galera-donor", Severity: health.Notice, Text: "the member sends its state to another one", Hint: "wait"})
+		o.Conditions = append(o.Conditions, health.Condition{Code: "galera-donor", Severity: health.Notice, Text: "the member's state is copied, for another member or for a backup", Hint: "wait"})
 	}
 	return o
 }

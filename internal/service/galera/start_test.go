@@ -348,6 +348,7 @@ func TestSynced(t *testing.T) {
 	}{
 		"whole":                      {synced3(), nil, true, nil},
 		"joining":                    {with("wsrep_local_state", "3"), nil, false, nil},
+		"a backup is taken of it":    {with("wsrep_local_state", "2"), nil, true, nil},
 		"non-Primary":                {with("wsrep_cluster_status", "non-Primary"), nil, false, nil},
 		"the missing machine is off": {with("wsrep_cluster_size", "2"), map[string]reach{"198.18.0.11": running, "198.18.0.13": unclear}, true, nil},
 		"a running member is not in it": {with("wsrep_cluster_size", "2"), map[string]reach{"198.18.0.11": running, "198.18.0.13": running}, false,

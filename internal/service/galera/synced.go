@@ -9,7 +9,7 @@ import (
 )
 
 // synced is the Check of "start" and "synced": the member is Synced in a Primary that has all members whose
-// machines run one.
+// machines run one. A donor counts: it has all data, and every backup makes a member one for a moment.
 func (s *Service) synced(ctx context.Context, env service.Env, _ map[string]string) (bool, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -17,7 +17,7 @@ func (s *Service) synced(ctx context.Context, env service.Env, _ map[string]stri
 	if err != nil {
 		return false, "the server does not answer: " + err.Error(), nil
 	}
-	if !st.primary() || st["wsrep_ready"] != "ON" || st.number("wsrep_local_state") != stateSynced {
+	if !st.serves() {
 		return false, fmt.Sprintf("%s, %s", st["wsrep_local_state_comment"], st["wsrep_cluster_status"]), nil
 	}
 	want := len(env.Cluster.Controllers())
