@@ -72,6 +72,7 @@ type Agent struct {
 	store     atomic.Pointer[etcd.Client]   // nil until it has been opened
 	spec      atomic.Pointer[model.Cluster] // nil while it is not known
 	named     atomic.Bool                   // the cluster has had this node since the agent was started
+	starting  atomic.Bool                   // not all services have served yet since the boot
 	life      context.Context
 	circle    circle
 
@@ -133,6 +134,7 @@ func (a *Agent) Run(ctx context.Context, ready func()) error {
 	ready()
 
 	var wg sync.WaitGroup
+	wg.Go(func() { a.awaitStart(ctx, model.PathStarted) })
 	wg.Go(func() { a.guardVIP(ctx) })
 	wg.Go(func() { a.measureDisks(ctx) })
 	wg.Go(func() { a.circle.each(ctx, a.endStale) })

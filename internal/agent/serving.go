@@ -35,7 +35,7 @@ func (a *Agent) getServing(w http.ResponseWriter, r *http.Request) error {
 	var said map[string]health.State
 	for {
 		news := a.watch.news()
-		if now := a.watch.states(); said == nil || !maps.Equal(now, said) {
+		if now := a.offered(); said == nil || !maps.Equal(now, said) {
 			if out.Encode(worded(now, r.URL.Query().Has(api.QueryStates))) != nil || flush.Flush() != nil {
 				return nil // the asker is gone
 			}

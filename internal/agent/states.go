@@ -62,6 +62,9 @@ func (a *Agent) inUse() map[string]map[string]bool {
 
 // fit is an observation of this node for those that send it work: a late service counts as serving where it would be one of the last.
 func (a *Agent) fit(name string, o service.Observation) service.Observation {
+	if o.Serving && a.reserved()[name] {
+		o.Serving, o.Late, o.Reason = false, true, "its node is still starting other services"
+	}
 	if o.State() == health.Late && a.takesWork(a.Config.Node, name, health.Late, a.alone()[name]) {
 		o.Serving, o.Reason = true, o.Reason+"; too few others serve to do without it"
 	}
@@ -70,21 +73,23 @@ func (a *Agent) fit(name string, o service.Observation) service.Observation {
 
 // alone are the services of which one instance at a time has all the work: the database's writer, and the HAProxy behind the VIP.
 func (a *Agent) alone() map[string]bool {
-	out := map[string]bool{}
-	c := a.spec.Load()
-	if c == nil {
-		return out
-	}
+	out := a.behind(func(l service.Listener) bool { return l.SingleWriter })
 	for _, s := range a.Services {
-		if !c.Runs(s.Name()) {
-			continue
-		}
 		if _, ok := s.(service.Balancer); ok {
 			out[s.Name()] = true
 		}
-		if p, ok := s.(service.Published); ok {
+	}
+	return out
+}
+
+// behind are the services behind such listeners.
+func (a *Agent) behind(such func(service.Listener) bool) map[string]bool {
+	out := map[string]bool{}
+	c := a.spec.Load()
+	for _, s := range a.Services {
+		if p, ok := s.(service.Published); ok && c != nil && c.Runs(s.Name()) {
 			for _, l := range p.Listeners(c) {
-				if l.SingleWriter {
+				if such(l) {
 					out[l.Health] = true
 				}
 			}

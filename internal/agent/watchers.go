@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -36,6 +37,7 @@ type watchers struct {
 	spec   string // hash of the spec they run for
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+	names  []string // of all that are observed
 	seen   map[string]observed
 	leaves map[string]string        // services that are about to be stopped here, and why
 	first  map[string]chan struct{} // closed at the first observation
@@ -95,7 +97,8 @@ func (w *watchers) follow(ctx context.Context, c *model.Cluster) {
 	if w.cancel != nil {
 		w.cancel()
 	}
-	w.spec = hash
+	w.spec, w.names = hash, nil
+	defer w.tell()
 	ctx, w.cancel = context.WithCancel(ctx)
 	maps.DeleteFunc(w.seen, func(name string, _ observed) bool {
 		svc, _, _ := strings.Cut(name, "/")
@@ -107,6 +110,7 @@ func (w *watchers) follow(ctx context.Context, c *model.Cluster) {
 		}
 		for name, part := range observers(s) {
 			if placed(s, part.Unit, env) {
+				w.names = append(w.names, name)
 				w.wg.Go(func() { w.observe(ctx, name, part, env) })
 			}
 		}
@@ -239,6 +243,23 @@ func (w *watchers) news() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.changed
+}
+
+// awaitAll waits until the services of the node are known and all serve, or ctx ends.
+func (w *watchers) awaitAll(ctx context.Context) {
+	for news := w.news(); !w.allServe(); news = w.news() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-news:
+		}
+	}
+}
+
+func (w *watchers) allServe() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.spec != "" && !slices.ContainsFunc(w.names, func(name string) bool { return !w.seen[name].Serving })
 }
 
 // tell wakes all listeners; w.mu is held.

@@ -72,6 +72,8 @@ const (
 	PathAcquainted = PathRun + "/acquainted"
 	// PathAdmitted is there once this node may start instances since its boot.
 	PathAdmitted = PathRun + "/admitted"
+	// PathStarted is there once all services of this node have served since its boot, or had the time to.
+	PathStarted = PathRun + "/started"
 	// PathAside is written anew every few seconds while this node stands aside (package stale).
 	PathAside = PathRun + "/aside"
 )
