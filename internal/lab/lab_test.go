@@ -338,15 +338,24 @@ func TestWhatTheImageMayHide(t *testing.T) {
 }
 
 func TestShareOfAMachine(t *testing.T) {
-	pid := os.Getpid() // its root has no pathSettled
 	for name, tc := range map[string]struct {
-		since time.Duration
-		want  map[string]string
+		up   time.Duration
+		has  []string
+		want map[string]string
 	}{
-		"boots":              {0, weightBooting},
-		"boots for too long": {bootTime + time.Second, weightMachine},
+		"boots":              {0, nil, weightBooting},
+		"boots for too long": {bootTime + time.Second, nil, weightMachine},
+		"is empty":           {0, []string{pathSettled}, weightMachine},
+		"is being installed": {time.Hour, []string{pathSettled, model.PathRun}, weightBooting},
+		"serves":             {0, []string{pathSettled, model.PathStarted}, weightMachine},
 	} {
-		if got := shareOf(booted{pid: pid, since: time.Now().Add(-tc.since)}); !maps.Equal(got, tc.want) {
+		root := t.TempDir()
+		for _, path := range tc.has {
+			if err := os.MkdirAll(root+path, 0o755); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := shareOf(root, tc.up); !maps.Equal(got, tc.want) {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"nines/internal/model"
 )
 
 const (
@@ -52,23 +52,20 @@ type booted struct {
 	share map[string]string
 }
 
-// share gives each machine that runs its share of the processors, less while it boots, until ctx ends.
+// share gives each machine that runs its share of the processors, less while it starts its services, until ctx ends.
 func (l *Lab) share(ctx context.Context) error {
 	known := map[string]booted{}
 	for {
 		for _, n := range l.state.Nodes {
-			if known[n.Name].done() {
-				continue
-			}
-			pid, err := l.initOf(n.Name)
-			if err != nil || pid == 0 {
-				continue // off; what cannot be read now can be next time
-			}
 			b := known[n.Name]
-			if b.pid != pid {
+			if !b.runs() {
+				pid, err := l.initOf(n.Name)
+				if err != nil || pid == 0 {
+					continue // off; what cannot be read now can be next time
+				}
 				b = booted{pid: pid, since: time.Now()}
 			}
-			if want := shareOf(b); !maps.Equal(want, b.share) {
+			if want := shareOf(fmt.Sprintf("/proc/%d/root", b.pid), time.Since(b.since)); !maps.Equal(want, b.share) {
 				b.share = want
 				l.setShare(n.Name, want)
 			}
@@ -82,18 +79,23 @@ func (l *Lab) share(ctx context.Context) error {
 	}
 }
 
-// done reports whether the machine has all that it gets for as long as it runs: then its init need not be searched for.
-func (b booted) done() bool {
-	return b.pid != 0 && maps.Equal(b.share, weightMachine) && unix.Kill(b.pid, 0) == nil
+// runs reports whether the init is still there: then it need not be searched for.
+func (b booted) runs() bool {
+	_, err := os.Stat(fmt.Sprintf("/proc/%d/root/", b.pid))
+	return err == nil
 }
 
-// shareOf is the machine's: the whole one once it has started its services, or has had the time for it.
-func shareOf(b booted) map[string]string {
-	_, err := os.Lstat(fmt.Sprintf("/proc/%d/root%s", b.pid, pathSettled))
-	if err == nil || time.Since(b.since) > bootTime {
-		return weightMachine
+// shareOf is that of the machine with this root, which has been up for so long: the whole one once it has started its services, or has had the time for
+// it. A machine that is being installed has booted long before: of that one its agent knows.
+func shareOf(root string, up time.Duration) map[string]string {
+	has := func(path string) bool {
+		_, err := os.Lstat(root + path)
+		return err == nil
 	}
-	return weightBooting
+	if !has(pathSettled) && up < bootTime || has(model.PathRun) && !has(model.PathStarted) {
+		return weightBooting
+	}
+	return weightMachine
 }
 
 func (l *Lab) setShare(node string, weight map[string]string) {
