@@ -66,6 +66,9 @@ type secrets struct {
 	key   []byte
 	cache *cache
 
+	// reading keeps an older bundle from overtaking a newer one. It is not mu, because etcd may take long to answer.
+	reading sync.Mutex
+
 	mu    sync.Mutex
 	store store.Store
 	known secret.Map
@@ -96,19 +99,37 @@ func (s *secrets) Refresh(ctx context.Context) error {
 	return err
 }
 
-func (s *secrets) refresh(ctx context.Context) (rev int64, err error) {
+// read asks the store for the bundle. A controller that joins changes its client of etcd in the middle of its first apply: then it asks the new one.
+func (s *secrets) read(ctx context.Context) (store.Entry, error) {
+	st := s.used()
+	if st == nil {
+		return store.Entry{}, errors.New("etcd is starting")
+	}
+	e, err := st.Get(ctx, converge.KeySecrets)
+	if err != nil && s.used() != st {
+		return s.read(ctx)
+	}
+	return e, err
+}
+
+func (s *secrets) used() store.Store {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.store == nil {
-		return 0, errors.New("read the secrets: etcd is starting")
-	}
-	e, err := s.store.Get(ctx, converge.KeySecrets)
+	return s.store
+}
+
+func (s *secrets) refresh(ctx context.Context) (rev int64, err error) {
+	s.reading.Lock()
+	defer s.reading.Unlock()
+	e, err := s.read(ctx)
 	if errors.Is(err, store.ErrNotFound) {
 		return 0, nil
 	}
 	if err != nil {
 		return 0, fmt.Errorf("read the secrets: %w", err)
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if e.Revision == s.kept {
 		return e.Revision, nil
 	}
