@@ -235,7 +235,7 @@ func (l *Leader) unitsOf(ctx context.Context, c *model.Cluster, name string) []s
 	return units
 }
 
-// observeTimeout bounds the answer of one agent: a node that takes longer counts as unreachable. Its agent answers for each resource within
+// observeTimeout bounds the answer of one agent: a silent node counts as unreachable then. Its agent answers for each resource within
 // 5 s, or says that it could not tell; most of them side by side.
 const observeTimeout = 15 * time.Second
 
@@ -271,9 +271,7 @@ func (l *Leader) observe(ctx context.Context, last, c *model.Cluster) plan.Obser
 	}
 	for _, n := range c.Nodes {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, observeTimeout)
-			defer cancel()
-			reply, err := l.agents.Observe(ctx, n, c)
+			reply, err := l.observeNode(ctx, n, c)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
@@ -300,7 +298,26 @@ func (l *Leader) observeFormer(ctx context.Context, n model.Node, c *model.Clust
 	if _, err := l.agents.Serves(there, n); err != nil {
 		return ObserveReply{}, err
 	}
-	ctx, cancel = context.WithTimeout(ctx, observeTimeout)
+	return l.observeNode(ctx, n, c)
+}
+
+// busyTimeout is for the second look at a node whose agent is there, and was not done in time. A machine that is half installed may have that much to do,
+// and without a plan its installation could not go on.
+const busyTimeout = 40 * time.Second
+
+func (l *Leader) observeNode(ctx context.Context, n model.Node, c *model.Cluster) (ObserveReply, error) {
+	first, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
-	return l.agents.Observe(ctx, n, c)
+	reply, err := l.agents.Observe(first, n, c)
+	if err == nil || first.Err() == nil {
+		return reply, err
+	}
+	there, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if _, silent := l.agents.Serves(there, n); silent != nil {
+		return reply, err
+	}
+	second, cancel := context.WithTimeout(ctx, busyTimeout)
+	defer cancel()
+	return l.agents.Observe(second, n, c)
 }
