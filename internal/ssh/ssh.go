@@ -22,7 +22,7 @@ import (
 const (
 	defaultTimeout = 10 * time.Second // to connect, shake hands and authenticate
 	keepaliveEvery = 5 * time.Second
-	keepaliveWait  = 10 * time.Second // no answer for so long: the connection is dead
+	keepaliveWait  = 30 * time.Second // no answer for so long: the connection is dead; at a login sshd may wait 25 s for systemd
 )
 
 // Config says how to reach a machine.
