@@ -343,15 +343,19 @@ func TestShareOfAMachine(t *testing.T) {
 		has  []string
 		want map[string]string
 	}{
-		"boots":              {0, nil, weightBooting},
-		"boots for too long": {bootTime + time.Second, nil, weightMachine},
-		"is empty":           {0, []string{pathSettled}, weightMachine},
-		"is being installed": {time.Hour, []string{pathSettled, model.PathRun}, weightBooting},
-		"serves":             {0, []string{pathSettled, model.PathStarted}, weightMachine},
+		"boots":                 {0, nil, weightBooting},
+		"boots for too long":    {bootTime + time.Second, nil, weightMachine},
+		"is empty":              {0, []string{pathSettled}, weightMachine},
+		"is being installed":    {0, []string{pathSettled, model.PathSuccessor}, weightBooting},
+		"installs for too long": {installTime + time.Second, []string{pathSettled, model.PathSuccessor}, weightMachine},
+		"serves":                {0, []string{pathSettled, model.PathSuccessor, model.PathStarted}, weightMachine},
 	} {
 		root := t.TempDir()
 		for _, path := range tc.has {
 			if err := os.MkdirAll(root+path, 0o755); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.Chtimes(root+path, time.Time{}, time.Now().Add(-tc.up)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -20,6 +20,9 @@ const (
 	// bootTime is how long a machine may boot: one of its services may wait for another machine for ever. A controller of a whole cloud on two slow
 	// processors takes six minutes. If it got its whole share in the middle of that, the others could not answer logins.
 	bootTime = 15 * time.Minute
+	// installTime is the same for a machine that is being installed. It is short, because an apply starts services side by side and does not wait for ever:
+	// beside a cloud under load on two slow processors, starts ran out of time after five minutes with the small share.
+	installTime = 2 * time.Minute
 )
 
 // settledUnit writes pathSettled at the end of the boot.
@@ -86,13 +89,15 @@ func (b booted) runs() bool {
 }
 
 // shareOf is that of the machine with this root, which has been up for so long: the whole one once it has started its services, or has had the time for
-// it. A machine that is being installed has booted long before: of that one its agent knows.
+// it. A machine that joins a cluster has booted long before: of that one its agent knows.
 func shareOf(root string, up time.Duration) map[string]string {
 	has := func(path string) bool {
 		_, err := os.Lstat(root + path)
 		return err == nil
 	}
-	if !has(pathSettled) && up < bootTime || has(model.PathRun) && !has(model.PathStarted) {
+	joined, err := os.Lstat(root + model.PathSuccessor)
+	installs := err == nil && time.Since(joined.ModTime()) < installTime && !has(model.PathStarted)
+	if boots := !has(pathSettled) && up < bootTime; boots || installs {
 		return weightBooting
 	}
 	return weightMachine
