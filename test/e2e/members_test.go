@@ -117,7 +117,7 @@ func counted(t *testing.T, cluster string, members int) {
 	}
 	st := decode[struct {
 		Store []struct{ Learner bool } `json:"store"`
-	}](t, must(t, time.Minute, "-c", cluster, "status", "--json"))
+	}](t, nines(t, time.Minute, "-c", cluster, "status", "--json").stdout)
 	if len(st.Store) != members || slices.ContainsFunc(st.Store, func(m struct{ Learner bool }) bool { return m.Learner }) {
 		t.Errorf("members of etcd: %+v", st.Store)
 	}

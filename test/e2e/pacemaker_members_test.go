@@ -25,11 +25,17 @@ func TestPacemakerMembers(t *testing.T) {
 			t.Errorf("%v lost their power", off)
 		}
 	})
-	part(t, cluster, "five become three, one of those that leave is dead", func(t *testing.T) {
+	part(t, cluster, "five become three, one of those that leave is fenced and returns meanwhile", func(t *testing.T) {
 		must(t, time.Minute, "lab", "power", "cut", "--name", labName, "ctl5")
 		time.Sleep(5 * time.Second)
 		controllers(t, cluster, 1, 3, 4)
-		serving(t, func() { must(t, 20*time.Minute, "-c", cluster, "apply", "--yes") })
+		serving(t, func() {
+			// The leader switches a fenced machine on again. A plan that was made without it stops where it meets its broker.
+			if r := nines(t, 20*time.Minute, "-c", cluster, "apply", "--yes"); r.code != 0 && !strings.Contains(r.stderr, "has come back meanwhile") {
+				t.Fatalf("exit %d: %s", r.code, r.stderr)
+			}
+			must(t, 20*time.Minute, "-c", cluster, "apply", "--yes")
+		})
 		counted(t, cluster, 3)
 		inRing(t, "ctl1", "ctl3", "ctl4")
 		off := slices.DeleteFunc(switchedOff(t, cluster)[len(before):], func(n string) bool { return n == "ctl5" }) // the others make sure that it is off

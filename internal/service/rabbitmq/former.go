@@ -49,8 +49,26 @@ func (s *Service) forgetFormer(ctx context.Context, env service.Env, args map[st
 	if err := api.withdraw(ctx, args["name"]); err != nil {
 		return errors.Join(failed, err)
 	}
+	if failed = api.spread(ctx, env.Cluster.Controllers()); failed == nil {
+		return nil
+	}
+	said, err := evaluate(ctx, env, endStrays)
+	if err != nil {
+		return errors.Join(failed, err)
+	}
+	env.Log.Warn("a queue took no replica: it is tried again without stray ones", "err", failed, "ended", firstLine(said))
 	return api.spread(ctx, env.Cluster.Controllers())
 }
+
+// endStrays ends the replicas that belong to no queue and hold nothing. A broker that boots while a queue is made anew leaves one, and its name keeps
+// that queue from ever getting a replica there. One that is just being added looks the same for a moment, so there are two looks.
+const endStrays = `
+Empty = fun() -> [{Server, Node} || Q <- rabbit_amqqueue:list_by_type(quorum), {Server, _} = Leader <- [amqqueue:get_pid(Q)],
+  Node <- rabbit_nodes:list_running() -- maps:get(nodes, amqqueue:get_type_state(Q)),
+  #{term := 0, last_index := 0} <- [catch erpc:call(Node, ra, key_metrics, [{Server, Node}], 5000)],
+  {ok, Members, _} <- [ra:members(Leader)], not lists:member({Server, Node}, Members)] end,
+Before = Empty(), timer:sleep(10000),
+[{Stray, ra:force_delete_server(quorum_queues, Stray)} || Stray <- Empty(), lists:member(Stray, Before)].`
 
 // counting are the quorum queues with a replica on a node.
 func (c *client) counting(ctx context.Context, node string) ([]queue, error) {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"nines/internal/host"
@@ -52,5 +53,32 @@ func TestFormerMemberLeavesNoReplica(t *testing.T) {
 	members = append(members, "rabbit@ctl9")
 	if done, why, err := s.forgotten(t.Context(), env, args); done || why == "" || err != nil {
 		t.Errorf("with a replica left: %v %q %v", done, why, err)
+	}
+}
+
+func TestAStrayReplicaMakesWay(t *testing.T) {
+	var cleared, added atomic.Bool
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/api/nodes":
+			_, _ = w.Write([]byte(allPeers))
+		case r.URL.Path == "/api/queues":
+			_ = json.NewEncoder(w).Encode([]queue{{Name: "q", VHost: "/", Type: "quorum", Members: []string{"rabbit@ctl1", "rabbit@ctl2"}}})
+		case !cleared.Load():
+			http.Error(w, "already_started", http.StatusInternalServerError)
+		default:
+			added.Store(true)
+		}
+	}))
+	t.Cleanup(srv.Close)
+	h := hosttest.New()
+	h.Handle("rabbitmqctl", func(c host.Cmd) (host.Output, error) {
+		cleared.Store(string(c.Stdin) == endStrays)
+		return host.Output{}, nil
+	})
+	s, env := against(t, &broker{}, h, "adminpw")
+	s.clients["ctl1"] = &client{http: srv.Client(), base: srv.URL, password: "adminpw"}
+	if err := s.forgetFormer(t.Context(), env, map[string]string{"name": "ctl9"}); err != nil || !added.Load() {
+		t.Errorf("%v, a replica was added: %t", err, added.Load())
 	}
 }

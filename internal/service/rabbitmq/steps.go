@@ -83,7 +83,7 @@ func (s *Service) forgetMember(ctx context.Context, env service.Env, _ int64, ar
 	}
 	switch {
 	case slices.Contains(names(peers, true), gone):
-		return fmt.Errorf("%s is a running member", gone)
+		return fmt.Errorf("%s is a running member: it has come back meanwhile, and is not forgotten until it has stopped", gone)
 	case !slices.Contains(names(peers, false), gone):
 		return nil
 	}
