@@ -32,6 +32,7 @@ func TestCore(t *testing.T) {
 	part(t, cluster, "secrets stay secret", func(t *testing.T) { secretsStaySecret(t, cluster) })
 	part(t, cluster, "a lost operator's machine is made again", lostOperator)
 	part(t, cluster, "drift is seen and put back", func(t *testing.T) { drift(t, cluster) })
+	part(t, cluster, "an API answers what it has begun before it stops", func(t *testing.T) { answersBeforeItStops(t, cluster) })
 	long.part(t, cluster, "dead replicas are started again", deadReplicas)
 	long.part(t, cluster, "a replica that refuses its leader is made anew", divergedReplica)
 	long.part(t, cluster, "certificates come to their end", func(t *testing.T) { certificates(t, cluster) })
@@ -58,6 +59,9 @@ func TestCore(t *testing.T) {
 	long.part(t, cluster, "agents survive their upgrade", func(t *testing.T) { upgrade(t, cluster) })
 	long.part(t, cluster, "an upgrade goes on when its CLI is killed", func(t *testing.T) { upgradeUnwatched(t, cluster) })
 	long.part(t, cluster, "only a silent machine is taken for dead", func(t *testing.T) { onlyTheSilentAreDead(t, cluster) })
+	for _, name := range replacementDrills {
+		long.part(t, cluster, name, func(t *testing.T) { drilled(t, cluster, name) })
+	}
 	part(t, cluster, "kill -9 of an agent during apply", func(t *testing.T) { killedAgent(t, cluster) })
 
 	if os.Getenv(upEnv) != "" {

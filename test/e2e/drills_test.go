@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,9 @@ var drills = []string{"vip-holder-power-off", "db-writer-power-off", "rabbitmq-n
 
 // siteDrills take more than one machine down. What they promise is that nothing is lost and that no person lends a hand.
 var siteDrills = []string{"site-power-cut", "galera-one-member-gone", "leader-killed-during-recovery", "rabbitmq-last-node-gone"}
+
+// replacementDrills have an empty machine take the place of a controller.
+var replacementDrills = []string{"replace-controller", "replace-controller-while-cut"}
 
 // run is what the tests read of a drill's report.
 type run struct {
@@ -70,7 +74,8 @@ func drilled(t *testing.T, cluster, name string) {
 		t.Fatalf("%+v", got)
 	}
 	healthy(t, cluster)
-	if got.Alert != "" && watchesItself(t, cluster) {
+	// The Prometheus that would be asked may have lost its history with the disk.
+	if got.Alert != "" && !slices.Contains(replacementDrills, name) && watchesItself(t, cluster) {
 		raised(t, cluster, got)
 	}
 	if got.Verdict != "pass" {

@@ -15,3 +15,14 @@ func breaksAlone(t *testing.T) {
 		t.Errorf("the broken connection, then the whole one: %s", got)
 	}
 }
+
+//go:embed testdata/in_flight.py
+var inFlight string
+
+// answersBeforeItStops wants Keystone's own refusal of an empty login, and no connection that is cut.
+func answersBeforeItStops(t *testing.T, cluster string) {
+	if got := on(t, "ctl1", "python3 -c '"+inFlight+"'"); got != "400\n" {
+		t.Errorf("status %s", got)
+	}
+	healthy(t, cluster)
+}
