@@ -23,7 +23,7 @@ evs.inactive_check_period=PT0.3S
 evs.join_retrans_period=PT0.3S
 gmcast.peer_timeout=PT3S
 net_ticktime = 15
-default-server inter 1s fastinter 250ms downinter 1s fall 4 rise 2
+default-server inter 5s fastinter 250ms downinter 5s fall 4 rise 2
 advert_int 0.1`,
 	model.PresetKolla:     others,
 	model.PresetReference: others,

@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/csv"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,10 +28,10 @@ var asked = map[string]string{
 }
 
 // crowded has every listener asked by one page, by ten times as many, and by one page again. Where that is too much, some get an error (ADR 28), but no
-// listener loses its last server for that, and clients that come afterwards are served.
+// listener loses its last server for that, the database keeps its connections, and clients that come afterwards are served.
 func crowded(t *testing.T) {
 	listeners := listeners(t)
-	before := downtime(t)
+	before, began := downtime(t), time.Now()
 	for _, l := range listeners {
 		if !l.http {
 			continue
@@ -51,7 +52,15 @@ func crowded(t *testing.T) {
 			t.Errorf("%s had no servers for %d s", listener, without)
 		}
 	}
+	for _, node := range threeControllers {
+		if cut := lateCheckPattern.FindString(logged(t, node, "haproxy", began)); cut != "" {
+			t.Errorf("%s: %s", node, cut)
+		}
+	}
 }
+
+// lateCheckPattern is what HAProxy says when it ends all connections to a member of the database only because its checks were late.
+var lateCheckPattern = regexp.MustCompile(`Server mariadb/\w+ is DOWN, reason: Layer\d timeout.*`)
 
 type listener struct {
 	name, address string
