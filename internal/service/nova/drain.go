@@ -91,7 +91,9 @@ func Undrain(ctx context.Context, nova mover, c Compute, since time.Time, emit p
 		}
 	}
 	if len(away.ids) > 0 && !c.Up {
-		return out, &DownError{c.Host}
+		if c, err = awaitReport(ctx, nova, c.Host, emit); err != nil {
+			return out, err
+		}
 	}
 	if !c.Enabled {
 		if err := nova.Enable(ctx, c); err != nil {
@@ -107,6 +109,27 @@ func Undrain(ctx context.Context, nova mover, c Compute, since time.Time, emit p
 		err = fmt.Errorf("not all instances are back on %s (%s goes on): %w", c.Host, again, err)
 	}
 	return Undrained{c, moves}, err
+}
+
+// reportPatience is how long a compute may take to its first report. One that was just installed or switched on has not made it yet.
+const reportPatience = 2 * time.Minute
+
+// awaitReport returns the compute once Nova takes it for up.
+func awaitReport(ctx context.Context, nova mover, host string, emit progress.Emit) (c Compute, err error) {
+	err = progress.Step(emit, "report/"+host, "wait until "+host+" reports to Nova", func() (err error) {
+		for deadline := time.Now().Add(reportPatience); time.Now().Before(deadline); {
+			select {
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			case <-time.After(lookEvery):
+			}
+			if c, err = nova.Compute(ctx, host); err != nil || c.Up {
+				return err
+			}
+		}
+		return &DownError{host}
+	})
+	return c, err
 }
 
 // absentees are the instances that have left a compute.

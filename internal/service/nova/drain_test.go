@@ -276,6 +276,27 @@ func TestUndrainSaysHowToGoOn(t *testing.T) {
 	})
 }
 
+// starting is a Nova to which the compute reports only from some time on.
+type starting struct {
+	*novaOf
+	from time.Time
+}
+
+func (s starting) Compute(context.Context, string) (Compute, error) {
+	s.compute.Up = time.Now().After(s.from)
+	return s.compute, nil
+}
+
+func TestUndrainWaitsForAComputeThatStarts(t *testing.T) {
+	afterDrain(t, func(t *testing.T, n *novaOf) {
+		n.compute.Up = false
+		_, err := Undrain(t.Context(), starting{n, time.Now().Add(time.Minute)}, n.compute, n.compute.DrainedAt(), progress.Discard)
+		if err != nil || !n.compute.Enabled || n.hosts() != "cmp1 cmp1 cmp1 cmp2" {
+			t.Errorf("%+v, on %s: %v", n.compute, n.hosts(), err)
+		}
+	})
+}
+
 func TestASilentComputeStaysDrained(t *testing.T) {
 	afterDrain(t, func(t *testing.T, n *novaOf) {
 		n.compute.Up = false
