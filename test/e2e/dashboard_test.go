@@ -76,24 +76,41 @@ func (d *dashboard) logIn() {
 // launch goes through the dialog and returns the instance's name.
 func (d *dashboard) launch() string {
 	name := d.things + "browser"
-	next := func(step string) chromedp.Action[chromedp.Void] {
-		return chromedp.Click(chromedp.Search(fmt.Sprintf("//*[@id='wizard-side-nav']//a[normalize-space()=%q]", step)), chromedp.NodeVisible)
-	}
-	take := func(what string) chromedp.Action[chromedp.Void] { // by the arrow in its row
-		return chromedp.Click(chromedp.Search(fmt.Sprintf("//*[contains(@class, 'transfer-available')]//tr[td[normalize-space()=%q]]//button", d.things+what)), chromedp.NodeVisible)
-	}
 	d.do("open the dialog", chromedp.Navigate(d.at+"/project/instances/"), chromedp.Click(chromedp.CSS("#instances__action_launch-ng")),
 		chromedp.SendKeys(chromedp.CSS(".ng-wizard #name"), name))
 	d.picture("dialog")
-	d.do("choose the image", next("Source"), take("image"))
-	d.picture("source")
-	d.do("choose the flavor", next("Flavor"), take("shown"))
-	d.do("choose the network", next("Networks"), take("network"))
+	// The dialog forgets what was chosen while it still loads, and its button moves when a table grows.
+	for range 5 {
+		d.choose("Source", "image")
+		d.choose("Flavor", "shown")
+		d.choose("Networks", "network")
+		time.Sleep(2 * time.Second)
+		if d.shows("//button[contains(@class, 'finish')][not(@disabled)]") {
+			break
+		}
+	}
+	d.picture("chosen")
 	d.do("launch", chromedp.Click(chromedp.CSS(".ng-wizard button.finish"), chromedp.NodeEnabled),
 		chromedp.WaitVisible(chromedp.Search(fmt.Sprintf("//table[@id='instances']//a[normalize-space()=%q]", name))))
 	d.picture("launched")
 	d.blameless("launch an instance")
 	return name
+}
+
+// choose goes to a step of the dialog and takes a thing by the arrow in its row, unless it is taken.
+func (d *dashboard) choose(step, what string) {
+	row := func(table string) string {
+		return fmt.Sprintf("//*[contains(@class, 'transfer-%s')]//tr[td[normalize-space()=%q]]", table, d.things+what)
+	}
+	if !d.shows(row("allocated")) {
+		d.do("choose in "+step, chromedp.Click(chromedp.Search(fmt.Sprintf("//*[@id='wizard-side-nav']//a[normalize-space()=%q]", step)), chromedp.NodeVisible),
+			chromedp.Click(chromedp.Search(row("available")+"//button"), chromedp.NodeVisible))
+	}
+}
+
+// shows reports whether the page has what an XPath names.
+func (d *dashboard) shows(path string) bool {
+	return ask(d.browser, "look", chromedp.Evaluate[bool](fmt.Sprintf("document.evaluate(%q, document, null, XPathResult.BOOLEAN_TYPE).booleanValue", path)))
 }
 
 // consoleAt is the middle of the console's frame, where the instance's screen is. The page may replace the frame at any time, so that a node of it is soon none.
