@@ -32,6 +32,13 @@ func TestCloud(t *testing.T) {
 	part(t, cluster, "a daemon is killed", func(t *testing.T) { drilled(t, cluster, "kill-nova-conductor") })
 	part(t, cluster, "a controller loses its power under use", func(t *testing.T) { cutUnderUse(t, cluster) })
 	part(t, cluster, "every service is up again", allUp)
+	if hasTurn(turnEvacuation) {
+		part(t, cluster, "instances survive their compute", func(t *testing.T) { evacuated(t, cluster) })
+	}
+	if hasTurn(turnCloudMembers) {
+		part(t, cluster, "a controller that lost its disk is replaced", func(t *testing.T) { replacedInCloud(t, cluster) })
+		part(t, cluster, "computes come and go", func(t *testing.T) { computesComeAndGo(t, cluster) })
+	}
 	part(t, cluster, "keepalived has its processor", realTime)
 
 	if os.Getenv(upEnv) != "" {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,8 +12,8 @@ func TestEvacuation(t *testing.T) {
 	evacuated(t, useLab(t))
 }
 
-// evacuated has computes fall silent while an instance runs there. The cloud is as it was afterwards.
-func evacuated(t *testing.T, cluster string) {
+// withInstanceHA has instances of dead computes start elsewhere until the test ends.
+func withInstanceHA(t *testing.T, cluster string) {
 	back := edit(t, cluster, func(text string) string { return text + "instance_ha: on\n" })
 	t.Cleanup(func() {
 		back()
@@ -21,18 +22,26 @@ func evacuated(t *testing.T, cluster string) {
 	})
 	must(t, 5*time.Minute, "-c", cluster, "apply", "--yes")
 	healthy(t, cluster)
+}
+
+// evacuated has computes fall silent while an instance runs there. The cloud is as it was afterwards.
+func evacuated(t *testing.T, cluster string) {
+	withInstanceHA(t, cluster)
+	began := time.Now()
 	for _, name := range []string{"compute-power-off", "compute-cut-off", "rack-cut-off"} {
 		t.Run(name, func(t *testing.T) { drilled(t, cluster, name) })
 	}
 	type moved struct {
-		From string `json:"from"`
-		To   string `json:"to"`
-		Why  string `json:"why"`
-		Away int    `json:"away_ms"`
+		From  string    `json:"from"`
+		To    string    `json:"to"`
+		Why   string    `json:"why"`
+		Away  int       `json:"away_ms"`
+		Since time.Time `json:"since"`
 	}
 	st := decode[struct {
 		Moved []moved `json:"moved"`
 	}](t, nines(t, time.Minute, "-c", cluster, "status", "--json").stdout)
+	st.Moved = slices.DeleteFunc(st.Moved, func(m moved) bool { return m.Since.Before(began) }) // a lab that was up may tell of others
 	if len(st.Moved) != 2 {
 		t.Fatalf("two drills have an instance go on elsewhere: %+v", st.Moved)
 	}

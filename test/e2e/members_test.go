@@ -14,7 +14,9 @@ import (
 // controllers, and is one of the long parts.
 func TestMembers(t *testing.T) {
 	requireLab(t)
-	requireTurn(t)
+	if _, taken := turn(); !hasTurn(turnMembers) {
+		t.Skipf("this run takes %s", taken)
+	}
 	cluster := bringUp(t, "--profile", "core", "--controllers", "1", "--spare", "4")
 
 	part(t, cluster, "one controller is healthy, and status says what it lacks", func(t *testing.T) {

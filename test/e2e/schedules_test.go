@@ -17,19 +17,36 @@ import (
 // twice, and is back when all is over. By hand, on a cloud that is up: NINES_E2E_UP=lab NINES_E2E_INTERRUPTS=20 NINES_E2E_SEED=1.
 func TestComputeSchedules(t *testing.T) {
 	cluster := useLab(t)
-	back := edit(t, cluster, func(text string) string { return text + "instance_ha: on\n" })
-	t.Cleanup(func() {
-		back()
-		must(t, 5*time.Minute, "-c", cluster, "apply", "--yes")
-	})
-	must(t, 5*time.Minute, "-c", cluster, "apply", "--yes")
+	withInstanceHA(t, cluster)
 	things := smoked(t, cluster)
 	t.Cleanup(func() { nines(t, 5*time.Minute, "-c", cluster, "smoke", "--clean") })
+	fromVolume(t, things)
 
 	n, first := trialsAsked(t)
+	moved := 0
 	for seed := first; seed < first+uint64(n); seed++ {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { scheduled(t, cluster, things, seed) })
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			if scheduled(t, cluster, things, seed) {
+				moved++
+			}
+		})
 	}
+	t.Logf("the instance went on elsewhere in %d of %d schedules", moved, n)
+	if moved == 0 {
+		t.Errorf("one that never starts elsewhere cannot run twice, so nothing is shown: ask for more by %s", trialsEnv)
+	}
+}
+
+// fromVolume makes the instance of a smoke test anew, with a volume for its disk and the same addresses. With a disk on its compute it would never start elsewhere.
+func fromVolume(t *testing.T, things string) {
+	for _, words := range []string{
+		"server delete --wait @instance",
+		"volume create --image @image --size 1 @root-volume && until openstack volume show @root-volume -f value -c status | grep -qx available; do sleep 1; done",
+		"server create --wait --volume @root-volume --flavor @flavor --port @port @instance",
+	} {
+		openstack(t, strings.ReplaceAll(words, "@", things))
+	}
+	goesOn(t, things)
 }
 
 // hurts are what a schedule does to a compute, by commands of 'nines lab' for NODE.
@@ -45,11 +62,11 @@ var hurts = []struct {
 	{"its BMC has another password", []string{"bmc", "password", "NODE"}},
 }
 
-// scheduled draws some faults and their moments, mends all, and wants the instance back.
-func scheduled(t *testing.T, cluster, things string, seed uint64) {
+// scheduled draws some faults and their moments, mends all, and wants the instance back with all that it had written. It reports whether that is on another compute.
+func scheduled(t *testing.T, cluster, things string, seed uint64) (moved bool) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	vm := hosted(t, things)
-	most := together(t)
+	most, counter := together(t), followCounter(t, vm)
 	for range 1 + r.IntN(3) {
 		hurt, node := hurts[r.IntN(len(hurts))], vm.Host
 		if r.IntN(5) == 0 {
@@ -67,6 +84,37 @@ func scheduled(t *testing.T, cluster, things string, seed uint64) {
 	goesOn(t, things)
 	if n := most(); n != 1 { // 0: it was never seen, and nothing is shown
 		t.Errorf("%s was seen to run %d times at once", vm.Name, n)
+	}
+	counter.neverWentBack(t)
+	return hosted(t, things).Host != vm.Host
+}
+
+// counter is a client that asks an instance each second for the number that it has last written to its disk.
+type counter struct{ *command }
+
+// followCounter returns when the instance has said one.
+func followCounter(t *testing.T, vm server) counter {
+	t.Helper()
+	const script = `for i in $(seq 3600); do curl --noproxy '*' -fsm 2 http://$0/written && echo counting >&2; sleep 1; done`
+	c := counter{begin(t, "lab", "exec", "--name", labName, "--", "sh", "-c", script, floating(t, vm))}
+	c.says(t, 2*time.Minute, "counting")
+	return c
+}
+
+// neverWentBack waits for one more number. A smaller one than before is of a disk that lost writes, or that another instance has written to.
+func (c counter) neverWentBack(t *testing.T) {
+	t.Helper()
+	c.says(t, 2*time.Minute, c.stderr.String()+"counting")
+	var numbers []int
+	for _, word := range strings.Fields(c.stdout.String()) {
+		n, err := strconv.Atoi(word)
+		if err != nil {
+			t.Fatal(err)
+		}
+		numbers = append(numbers, n)
+	}
+	if !slices.IsSorted(numbers) || numbers[0] == numbers[len(numbers)-1] {
+		t.Errorf("the instance counted %v", numbers)
 	}
 }
 

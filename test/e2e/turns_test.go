@@ -14,8 +14,14 @@ import (
 // shares is how many runs the long parts of a lab that every run has are spread over.
 const shares = 3
 
-// labsOfTheirOwn are the tests for which a lab is made that no other one uses. Each takes the place of a share: together they take longer than anybody waits for a test.
-var labsOfTheirOwn = []string{"TestMembers"}
+// longest are the parts of which each takes the place of a share: together they take longer than anybody waits for a test.
+var longest = []string{turnMembers, turnEvacuation, turnCloudMembers}
+
+const (
+	turnMembers      = "the core's controllers that come and go"
+	turnEvacuation   = "instances of dead computes"
+	turnCloudMembers = "the cloud's machines that come and go"
+)
 
 // allEnv has a run take all long parts: make test-all.
 const allEnv = "NINES_E2E_ALL"
@@ -34,11 +40,11 @@ var turn = sync.OnceValues(func() (n int, why string) {
 	if err != nil {
 		return 0, "the first share of the long parts: " + err.Error()
 	}
-	turns := shares + len(labsOfTheirOwn)
+	turns := shares + len(longest)
 	n = int(hash % uint64(turns))
 	what := fmt.Sprintf("share %d of %d of the long parts", n+1, shares)
 	if n >= shares {
-		what = labsOfTheirOwn[n-shares] + " of the long parts"
+		what = "of the long parts " + longest[n-shares]
 	}
 	return n, fmt.Sprintf("%s: turn %d of %d, by commit %s ('make test-all' runs all)", what, n+1, turns, name)
 })
@@ -55,10 +61,8 @@ func (l *longParts) part(t *testing.T, cluster, name string, f func(t *testing.T
 	*l++
 }
 
-// requireTurn skips a test with a lab of its own in the runs of others.
-func requireTurn(t *testing.T) {
-	t.Helper()
-	if n, why := turn(); n >= 0 && n != shares+slices.Index(labsOfTheirOwn, t.Name()) {
-		t.Skipf("this run takes %s", why)
-	}
+// hasTurn reports whether this run takes that one of the longest parts.
+func hasTurn(which string) bool {
+	n, _ := turn()
+	return n < 0 || n == shares+slices.Index(longest, which)
 }
