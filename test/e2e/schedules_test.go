@@ -49,6 +49,9 @@ func fromVolume(t *testing.T, things string) {
 	goesOn(t, things)
 }
 
+// silencing is how many of the first hurts leave nobody who hears the compute.
+const silencing = 2
+
 // hurts are what a schedule does to a compute, by commands of 'nines lab' for NODE.
 var hurts = []struct {
 	what string
@@ -67,9 +70,13 @@ func scheduled(t *testing.T, cluster, things string, seed uint64) (moved bool) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	vm := hosted(t, things)
 	most, counter := together(t), followCounter(t, vm)
-	for range 1 + r.IntN(3) {
+	faults := 1 + r.IntN(3)
+	decisive := r.IntN(faults) // without one that silences the instance's compute there is nothing to decide
+	for i := range faults {
 		hurt, node := hurts[r.IntN(len(hurts))], vm.Host
-		if r.IntN(5) == 0 {
+		if i == decisive {
+			hurt = hurts[r.IntN(silencing)]
+		} else if r.IntN(5) == 0 {
 			node = otherCompute(node)
 		}
 		t.Logf("%s: %s", node, hurt.what)
