@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -183,7 +184,7 @@ func (o outages) worst() int64 { return slices.Max(o.felt) }
 func (o outages) String() string {
 	text := medianAndWorst(o.felt)
 	if o.allowed > 0 {
-		text += " of " + strconv.FormatFloat(float64(o.allowed)/1000, 'f', -1, 64)
+		text += " of " + strconv.FormatFloat(math.Round(float64(o.allowed)/100)/10, 'f', -1, 64) // some have a measured time in them
 	}
 	return text
 }
