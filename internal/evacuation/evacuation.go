@@ -18,6 +18,9 @@ const (
 	// deadAfter is for how long nobody must have heard a compute. Machines pause for some seconds when they are busy, and a wrong verdict ends instances
 	// that run.
 	deadAfter = 10 * time.Second
+	// A machine without power does not pause: between these two times of its silence its BMC is asked. Not sooner, as an agent restarts within the first, and
+	// not later, so that a slow BMC holds up no verdict.
+	askFrom, askUntil = 2 * time.Second, 6 * time.Second
 	// settle is how long the power must have been off by the word of the BMC that took it. Some say so too early; and if it was another machine's power,
 	// because two BMCs are mixed up, that one has fallen silent by then.
 	settle = 5 * time.Second
@@ -84,7 +87,7 @@ type Compute struct {
 	// HeardBy is a machine that reaches this one although its agent does not answer; empty: none does. Unheard controllers say that they do not reach it.
 	HeardBy string
 	Unheard int
-	// Power is the word of its BMC, asked for after the compute was noted as lost; Trouble says why there is none. LeaveOff: an operator wants it off.
+	// Power is the word of its BMC, which proves something only if the compute was noted as lost before; Trouble says why there is none. LeaveOff: an operator wants it off.
 	Power    Power
 	Trouble  string
 	LeaveOff bool
@@ -184,6 +187,12 @@ func (r Record) SaysOff(node string) bool {
 func (r Record) Ripe(node string, now time.Time) bool {
 	since, silent := r.Silent[node]
 	return silent && now.Sub(since) >= deadAfter
+}
+
+// MayBeOff reports whether the word of its BMC could spare a compute that has fallen silent the rest of the wait.
+func (r Record) MayBeOff(node string, now time.Time) bool {
+	since, silent := r.Silent[node]
+	return silent && len(r.Silent) == 1 && now.Sub(since) >= askFrom && now.Sub(since) < askUntil
 }
 
 // AsksPower reports whether the next decision about a compute needs the word of its BMC.

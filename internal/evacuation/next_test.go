@@ -42,6 +42,11 @@ func lost(says Power) func(*View, *Record) {
 	}
 }
 
+// justSilent has cmp1 silent for 3 s, its BMC saying that.
+func justSilent(says Power) func(*View, *Record) {
+	return func(v *View, r *Record) { v.Computes[0].Power, r.Silent["cmp1"] = says, ago(3*time.Second) }
+}
+
 // change edits what is known of cmp1's loss.
 func change(edit func(*Lost)) func(*View, *Record) {
 	return func(_ *View, r *Record) { l := r.Lost["cmp1"]; edit(&l); r.Lost["cmp1"] = l }
@@ -91,6 +96,11 @@ func TestNext(t *testing.T) {
 		"it answers":                   {[]edit{func(v *View, _ *Record) { v.Computes[0].Answers = true }}, "", ""},
 		"dead":                         {nil, "", "wait: nobody hears it"},
 		"silent for a moment":          {[]edit{func(_ *View, r *Record) { r.Silent = nil }}, "", ""},
+		"silent for a moment, and off": {[]edit{justSilent(PowerOff)}, "", "wait: nobody hears it"},
+		"silent for a moment, and on":  {[]edit{justSilent(PowerOn)}, "", ""},
+		"another one may be off":       {[]edit{justSilent(PowerOff), silent(time.Hour, "cmp2")}, "", ""},
+		"said to be off, and reached":  {[]edit{justSilent(PowerOff), func(v *View, _ *Record) { v.Computes[0].HeardBy = "cmp2" }}, "", ""},
+		"it was off, and boots":        {[]edit{lost(PowerOff), justSilent(PowerOn)}, "", "wait: it has not been silent for long"},
 		"a neighbour reaches it":       {[]edit{func(v *View, _ *Record) { v.Computes[0].HeardBy = "cmp2" }}, "", ""},
 		"one controller does not":      {[]edit{func(v *View, _ *Record) { v.Computes[0].Unheard = 1 }}, "", ""},
 		"it was drained":               {[]edit{func(v *View, _ *Record) { v.Computes[0].State.Drained = true }}, "", ""},

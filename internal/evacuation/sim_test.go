@@ -234,7 +234,7 @@ func (s *sim) look(r Record) View {
 				c.Unheard = 2
 			}
 		}
-		if l, lost := r.Lost[m.name]; lost && l.AsksPower(v.Now) && !c.Answers {
+		if l, lost := r.Lost[m.name]; !c.Answers && (lost && l.AsksPower(v.Now) || !lost && r.MayBeOff(m.name, v.Now)) {
 			c.Power = s.bmc(m)
 		}
 		v.Computes = append(v.Computes, c)

@@ -160,8 +160,12 @@ func (e *evacuator) view(ctx context.Context, c *model.Cluster, of service.Evacu
 		silent := !answers[n.Name] && !lost && c.InstanceHA.Evacuates()
 		ripe := silent && record.Ripe(n.Name, time.Now())
 		e.silent = e.silent || silent && !ripe
-		trouble = trouble || lost || ripe
-		v.Computes = append(v.Computes, evacuation.Compute{Name: n.Name, Answers: answers[n.Name], Admits: admits[n.Name]})
+		o := evacuation.Compute{Name: n.Name, Answers: answers[n.Name], Admits: admits[n.Name]}
+		if silent && n.HasBMC() && record.MayBeOff(n.Name, time.Now()) {
+			o.Power, o.Trouble = e.power(ctx, n)
+		}
+		trouble = trouble || lost || ripe || o.Power == evacuation.PowerOff
+		v.Computes = append(v.Computes, o)
 	}
 	if trouble {
 		if err := e.closer(ctx, c, of, record, &v, answers); err != nil {

@@ -179,11 +179,11 @@ func (w *evacuating) record(t *testing.T) evacuation.Record {
 func TestAComputeDiesAndComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newEvacuating(t)
-		if got := w.run(t, 9*time.Second); got != "" {
-			t.Errorf("within 9 s: %s", got)
+		if got := w.run(t, 5*time.Second); got != "down cmp1, evacuate a, evacuate b" {
+			t.Errorf("within 5 s: %s", got)
 		}
-		if got := w.run(t, 30*time.Second); got != "down cmp1, evacuate a, evacuate b" {
-			t.Errorf("dead: %s", got)
+		if got := w.run(t, 30*time.Second); got != "" {
+			t.Errorf("afterwards: %s", got)
 		}
 		if r := w.record(t); w.cloud.home["a"] != "cmp2" || r.Admits("cmp1") || len(r.Moved) != 2 {
 			t.Errorf("%v, %+v", w.cloud.home, r)
@@ -203,6 +203,9 @@ func TestAComputeThatHangsLosesItsPower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newEvacuating(t)
 		w.power = evacuation.PowerOn
+		if got := w.run(t, 9*time.Second); got != "" || len(w.record(t).Lost) > 0 {
+			t.Errorf("within 9 s: %s, %+v", got, w.record(t))
+		}
 		if got := w.run(t, 30*time.Second); got != "power off cmp1, down cmp1, evacuate a, evacuate b, power on cmp1" {
 			t.Errorf("%s", got)
 		}
@@ -250,7 +253,7 @@ func TestLocalDisksAreNoted(t *testing.T) {
 func TestALeaderOfThePastEvacuatesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newEvacuating(t)
-		w.run(t, 11*time.Second)
+		w.run(t, 3*time.Second)
 		w.cloud.done = nil
 		w.term--
 		if _, err := w.duty.once(t.Context()); !errors.Is(err, store.ErrLeaseLost) || len(w.cloud.done) > 0 {
