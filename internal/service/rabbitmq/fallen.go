@@ -18,11 +18,15 @@ import (
 // seconds, until the whole broker starts anew. A leader of an overloaded queue dies like that (make_rpc_effect in Ra 2.14.0; rabbitmq/ra 513), and so may the next one:
 // the queue has no majority left, and every health check passes. What the process has written is whole, and it reads that again when it starts, as it
 // does when its broker boots. So to start it is always safe.
+//
+// It does not always help. A queue may be deleted and declared anew while a broker is cut off. The replica there is the former queue's, and dies of that deletion
+// at each start (delete_and_terminate). Such a one is made anew from the others.
 
 // fallen keeps what was seen of this node's replicas whose processes are dead. It is used by one look at a time.
 type fallen struct {
 	well   time.Time      // when the brokers were last asked in vain
 	waited map[string]int // by the process's name: in how many looks it left others of its queue the way
+	starts map[string]int // the same: how often in a row it was started
 	found  []health.Condition
 }
 
@@ -31,6 +35,8 @@ const (
 	fallenAgain = 2 * time.Minute
 	// fallenPause is for elections to come to an end.
 	fallenPause = 2 * time.Second
+	// fallenStarts is how often a replica is started in vain before it is made anew.
+	fallenStarts = 2
 	// fallenTimeout bounds a look. It happens on overloaded machines, and there rabbitmqctl alone may take a minute.
 	fallenTimeout = 5 * time.Minute
 )
@@ -79,6 +85,11 @@ func (q standing) down() bool {
 	return !led || 2*alive <= len(q.Replicas)
 }
 
+// spares reports whether the queue has a leader and all its replicas but that of a node, so that nothing is lost with that one.
+func (q standing) spares(node string) bool {
+	return !q.down() && !slices.ContainsFunc(q.Replicas, func(r replica) bool { return r.Node != node && r.State != "leader" && r.State != "follower" })
+}
+
 // speaker is the node that tells of the queue, so that not all do.
 func (q standing) speaker() string {
 	for _, r := range q.Replicas {
@@ -112,7 +123,7 @@ func (f *fallen) look(ctx context.Context, env service.Env, api *client) error {
 		return err
 	}
 	if !short {
-		f.waited, f.found = nil, nil
+		f.waited, f.starts, f.found = nil, nil, nil
 		return nil
 	}
 	if time.Since(f.well) < fallenAgain {
@@ -126,10 +137,26 @@ func (f *fallen) look(ctx context.Context, env service.Env, api *client) error {
 	if f.found = conditionsOf(all, node); len(f.found) == 0 {
 		f.well = time.Now()
 	}
-	if due := f.due(all, node); len(due) > 0 {
-		return startAgain(ctx, env, due)
+	return f.revive(ctx, env, api, f.due(all, node))
+}
+
+// revive starts the node's replicas of these queues, or makes those anew that starts did not help.
+func (f *fallen) revive(ctx context.Context, env service.Env, api *client, due []standing) error {
+	node, starts := "rabbit@"+env.Node.Name, map[string]int{}
+	var start []standing
+	for _, q := range due {
+		if f.starts[q.Process] < fallenStarts || !q.spares(node) {
+			start, starts[q.Process] = append(start, q), f.starts[q.Process]+1
+		} else if err := api.renewReplica(ctx, queue{VHost: q.VHost, Name: q.Name}, node); err != nil {
+			env.Log.Warn("cannot make a replica anew that dies at each start", "queue", q, "err", err)
+		} else {
+			env.Log.Warn("a replica here died at each start: made anew from the others", "queue", q)
+		}
 	}
-	return nil
+	if f.starts = starts; len(start) == 0 {
+		return nil
+	}
+	return startAgain(ctx, env, start)
 }
 
 // lastingly reports whether queues would lose their majority by the loss of one more replica, or have lost it, for longer than an election takes.

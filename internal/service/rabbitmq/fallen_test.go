@@ -23,7 +23,7 @@ import (
 type queueOfThree struct {
 	replicas []replica
 	broken   string   // the node whose replica does not come up
-	started  []string // nodes, in this order
+	started  []string // nodes, in this order; with a + where the replica was made anew
 	asked    int      // programs that brokers ran
 }
 
@@ -37,10 +37,18 @@ func standingOf(states string) (out []replica) {
 	return out
 }
 
-// RoundTrip answers like the management API: is a queue short of replicas?
+// RoundTrip answers like the management API: is a queue short of replicas? It also adds one.
 func (q *queueOfThree) RoundTrip(req *http.Request) (*http.Response, error) {
 	code, body := http.StatusOK, `{"status":"ok"}`
-	if slices.ContainsFunc(q.replicas, func(r replica) bool { return r.State != "leader" && r.State != "follower" }) {
+	if strings.HasSuffix(req.URL.Path, "/replicas/add") {
+		var member struct{ Node string }
+		if err := json.NewDecoder(req.Body).Decode(&member); err != nil {
+			return nil, err
+		}
+		q.started = append(q.started, "+"+strings.TrimPrefix(member.Node, "rabbit@"))
+		q.replicas[slices.IndexFunc(q.replicas, func(r replica) bool { return r.Node == member.Node })].State = "follower"
+	}
+	if req.Method == http.MethodGet && slices.ContainsFunc(q.replicas, func(r replica) bool { return r.State != "leader" && r.State != "follower" }) {
 		code, body = http.StatusServiceUnavailable, `{"status":"failed","reason":"queues would lose their quorum"}`
 	}
 	return &http.Response{StatusCode: code, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body)), Request: req}, nil
@@ -91,11 +99,13 @@ func TestFallen(t *testing.T) {
 		"all are dead":    {before: "noproc 7, noproc 9, noproc 8", looks: []string{"ctl1 rabbitmq-queue-down, ctl1 rabbitmq-replica-dead, ctl2 rabbitmq-replica-dead, ctl3 rabbitmq-replica-dead", "ctl1 rabbitmq-replica-dead", ""}, started: "ctl2 ctl3 ctl1"},
 		"the first stays": {before: "noproc 9, noproc 7, noproc 8", broken: "ctl1", looks: []string{"ctl1 rabbitmq-queue-down, ctl1 rabbitmq-replica-dead, ctl2 rabbitmq-replica-dead, ctl3 rabbitmq-replica-dead",
 			"ctl1 rabbitmq-queue-down, ctl1 rabbitmq-replica-dead, ctl2 rabbitmq-replica-dead, ctl3 rabbitmq-replica-dead",
-			"ctl1 rabbitmq-queue-down, ctl1 rabbitmq-replica-dead, ctl2 rabbitmq-replica-dead", "ctl1 rabbitmq-replica-dead"}, started: "ctl1 ctl1 ctl3 ctl1 ctl2 ctl1"},
-		"a broker is away":  {before: "away -1, noproc 9, leader 9", looks: []string{"ctl2 rabbitmq-queue-down, ctl2 rabbitmq-replica-dead", ""}, started: "ctl2"},
-		"only a broker is":  {before: "away -1, follower 9, leader 9", looks: []string{"", "", "", ""}, asked: 2},
-		"no end of voting":  {before: "candidate 9, pre_vote 9, follower 9", looks: []string{"ctl1 rabbitmq-queue-down"}},
-		"and one more dead": {before: "noproc 9, pre_vote 9, pre_vote 9", looks: []string{"ctl1 rabbitmq-queue-down, ctl1 rabbitmq-replica-dead"}, started: "ctl1"},
+			"ctl1 rabbitmq-queue-down, ctl1 rabbitmq-replica-dead, ctl2 rabbitmq-replica-dead", "ctl1 rabbitmq-replica-dead"}, started: "ctl1 ctl1 ctl3 ctl1 ctl2 +ctl1"},
+		"of a former queue":   {before: "leader 3, noproc 10, follower 3", broken: "ctl2", looks: append(slices.Repeat([]string{"ctl2 rabbitmq-replica-dead"}, 3), ""), started: "ctl2 ctl2 +ctl2"},
+		"it cannot be spared": {before: "leader 3, noproc 10, away -1", broken: "ctl2", looks: slices.Repeat([]string{"ctl1 rabbitmq-queue-down, ctl2 rabbitmq-replica-dead"}, 3), started: "ctl2 ctl2 ctl2"},
+		"a broker is away":    {before: "away -1, noproc 9, leader 9", looks: []string{"ctl2 rabbitmq-queue-down, ctl2 rabbitmq-replica-dead", ""}, started: "ctl2"},
+		"only a broker is":    {before: "away -1, follower 9, leader 9", looks: []string{"", "", "", ""}, asked: 2},
+		"no end of voting":    {before: "candidate 9, pre_vote 9, follower 9", looks: []string{"ctl1 rabbitmq-queue-down"}},
+		"and one more dead":   {before: "noproc 9, pre_vote 9, pre_vote 9", looks: []string{"ctl1 rabbitmq-queue-down, ctl1 rabbitmq-replica-dead"}, started: "ctl1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
