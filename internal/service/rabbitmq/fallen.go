@@ -24,10 +24,17 @@ import (
 
 // fallen keeps what was seen of this node's replicas whose processes are dead. It is used by one look at a time.
 type fallen struct {
-	well   time.Time      // when the brokers were last asked in vain
-	waited map[string]int // by the process's name: in how many looks it left others of its queue the way
-	starts map[string]int // the same: how often in a row it was started
+	renewals
+	well   time.Time         // when the brokers were last asked in vain
+	waited map[string]int    // by the process's name: in how many looks it left others of its queue the way
+	starts map[string]starts // the same
 	found  []health.Condition
+}
+
+// starts is how often in a row a replica was started, and how far the leader of its queue was the last time.
+type starts struct {
+	count int
+	led   index
 }
 
 const (
@@ -71,7 +78,9 @@ type standing struct {
 	Replicas []replica `json:"replicas"`
 }
 
-func (q standing) String() string { return queue{VHost: q.VHost, Name: q.Name}.String() }
+func (q standing) queue() queue { return queue{VHost: q.VHost, Name: q.Name} }
+
+func (q standing) String() string { return q.queue().String() }
 
 // down reports whether nobody can use the queue. A leader that has lost its majority goes on calling itself one.
 func (q standing) down() bool {
@@ -85,9 +94,19 @@ func (q standing) down() bool {
 	return !led || 2*alive <= len(q.Replicas)
 }
 
-// spares reports whether the queue has a leader and all its replicas but that of a node, so that nothing is lost with that one.
-func (q standing) spares(node string) bool {
-	return !q.down() && !slices.ContainsFunc(q.Replicas, func(r replica) bool { return r.Node != node && r.State != "leader" && r.State != "follower" })
+// led is how far the queue's leader is; -1: it has none.
+func (q standing) led() index {
+	if i := slices.IndexFunc(q.Replicas, func(r replica) bool { return r.State == "leader" }); i >= 0 {
+		return q.Replicas[i].Applied
+	}
+	return -1
+}
+
+// spares reports whether the queue works and all its replicas but that of a node have come as far as its leader was before, so that nothing is lost with that one.
+func (q standing) spares(node string, before index) bool {
+	return !q.down() && before >= 0 && !slices.ContainsFunc(q.Replicas, func(r replica) bool {
+		return r.Node != node && (r.State != "leader" && r.State != "follower" || r.Applied < before)
+	})
 }
 
 // speaker is the node that tells of the queue, so that not all do.
@@ -142,18 +161,16 @@ func (f *fallen) look(ctx context.Context, env service.Env, api *client) error {
 
 // revive starts the node's replicas of these queues, or makes those anew that starts did not help.
 func (f *fallen) revive(ctx context.Context, env service.Env, api *client, due []standing) error {
-	node, starts := "rabbit@"+env.Node.Name, map[string]int{}
+	node, next := "rabbit@"+env.Node.Name, map[string]starts{}
 	var start []standing
 	for _, q := range due {
-		if f.starts[q.Process] < fallenStarts || !q.spares(node) {
-			start, starts[q.Process] = append(start, q), f.starts[q.Process]+1
-		} else if err := api.renewReplica(ctx, queue{VHost: q.VHost, Name: q.Name}, node); err != nil {
-			env.Log.Warn("cannot make a replica anew that dies at each start", "queue", q, "err", err)
-		} else {
-			env.Log.Warn("a replica here died at each start: made anew from the others", "queue", q)
+		was := f.starts[q.Process]
+		if was.count >= fallenStarts && q.spares(node, was.led) && f.renew(ctx, env, api, q.queue(), "died at each start") {
+			continue
 		}
+		start, next[q.Process] = append(start, q), starts{was.count + 1, q.led()}
 	}
-	if f.starts = starts; len(start) == 0 {
+	if f.starts = next; len(start) == 0 {
 		return nil
 	}
 	return startAgain(ctx, env, start)

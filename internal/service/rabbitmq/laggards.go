@@ -23,8 +23,8 @@ import (
 
 // laggards keeps what was seen of this node's replicas that were not up to date. It is used by one look at a time.
 type laggards struct {
-	lags  map[string]lag // by queue
-	tried map[string]time.Time
+	renewals
+	lags  map[string]lag    // by queue
 	next  int               // the queue with which the next look begins
 	found map[string]string // by queue: what stands still and was not mended, until it is seen to move
 }
@@ -37,9 +37,6 @@ const (
 	laggardsAtOnce = 100
 	// laggardAgain is when a replica that was seen to stand still is looked at once more.
 	laggardAgain = 2 * time.Second
-	// laggardTries lies between two tries to make the same replica anew.
-	laggardTries = 15 * time.Minute
-	mendLimit    = time.Minute
 )
 
 // index is a place in a queue's log; -1: not told.
@@ -73,15 +70,6 @@ func (q queue) String() string { return q.Name + " in " + q.VHost }
 func (c *client) replicasOf(ctx context.Context, q queue) ([]replica, error) {
 	var out []replica
 	return out, c.call(ctx, http.MethodGet, q.path()+"/status", nil, &out)
-}
-
-// renewReplica makes the replica of a node anew. If only the first half is done RabbitMQ does the other one within five minutes.
-func (c *client) renewReplica(ctx context.Context, q queue, node string) error {
-	member := map[string]string{"node": node}
-	if err := c.call(ctx, http.MethodDelete, q.path()+"/replicas/delete", member, nil); err != nil {
-		return err
-	}
-	return c.call(ctx, http.MethodPost, q.path()+"/replicas/add", member, nil)
 }
 
 // stands reports whether the replica of a node stands still while its queue goes on, given what was seen of it before, and whether all other replicas
@@ -143,7 +131,7 @@ func (g *laggards) look(ctx context.Context, env service.Env, api *client, all [
 		if err != nil {
 			return err
 		}
-		if still && !g.mend(ctx, env, api, q, node, spare) {
+		if still && (!spare || !g.mend(ctx, env, api, q)) {
 			g.found[q.path()] = q.String()
 		}
 	}
@@ -186,22 +174,10 @@ func (g *laggards) see(ctx context.Context, api *client, q queue, node string) (
 }
 
 // mend makes a replica anew, and reports whether that was done.
-func (g *laggards) mend(ctx context.Context, env service.Env, api *client, q queue, node string, spare bool) bool {
-	maps.DeleteFunc(g.tried, func(_ string, at time.Time) bool { return time.Since(at) > laggardTries })
-	if _, lately := g.tried[q.path()]; lately || !spare {
+func (g *laggards) mend(ctx context.Context, env service.Env, api *client, q queue) bool {
+	if !g.renew(ctx, env, api, q, "took nothing from its leader any more") {
 		return false
 	}
-	if g.tried == nil {
-		g.tried = map[string]time.Time{}
-	}
-	g.tried[q.path()] = time.Now()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), mendLimit)
-	defer cancel()
-	if err := api.renewReplica(ctx, q, node); err != nil {
-		env.Log.Warn("cannot make a replica anew that takes nothing from its leader", "queue", q, "err", err)
-		return false
-	}
-	env.Log.Warn("a replica here took nothing from its leader any more: made anew from the others", "queue", q, "applied", g.lags[q.path()].applied)
 	delete(g.lags, q.path())
 	delete(g.found, q.path())
 	return true

@@ -1,0 +1,49 @@
+package rabbitmq
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"time"
+
+	"nines/internal/service"
+)
+
+const (
+	// renewalEvery lies between two tries to make the same replica anew.
+	renewalEvery = 15 * time.Minute
+	// renewalTimeout is for both halves of it, whatever time the look has left.
+	renewalTimeout = time.Minute
+)
+
+// renewals keeps when this node's replicas were last made anew, by queue.
+type renewals struct{ tried map[string]time.Time }
+
+// renew makes this node's replica of a queue anew from the others, unless that was tried lately, and reports whether it was done. why is for the journal.
+func (r *renewals) renew(ctx context.Context, env service.Env, api *client, q queue, why string) bool {
+	maps.DeleteFunc(r.tried, func(_ string, at time.Time) bool { return time.Since(at) > renewalEvery })
+	if _, lately := r.tried[q.path()]; lately {
+		return false
+	}
+	if r.tried == nil {
+		r.tried = map[string]time.Time{}
+	}
+	r.tried[q.path()] = time.Now()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewalTimeout)
+	defer cancel()
+	if err := api.renewReplica(ctx, q, "rabbit@"+env.Node.Name); err != nil {
+		env.Log.Warn("cannot make a replica anew that "+why, "queue", q, "err", err)
+		return false
+	}
+	env.Log.Warn("a replica here "+why+": made anew from the others", "queue", q)
+	return true
+}
+
+// renewReplica makes the replica of a node anew. If only the first half is done RabbitMQ does the other one within five minutes.
+func (c *client) renewReplica(ctx context.Context, q queue, node string) error {
+	member := map[string]string{"node": node}
+	if err := c.call(ctx, http.MethodDelete, q.path()+"/replicas/delete", member, nil); err != nil {
+		return err
+	}
+	return c.call(ctx, http.MethodPost, q.path()+"/replicas/add", member, nil)
+}
