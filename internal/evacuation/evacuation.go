@@ -20,7 +20,7 @@ const (
 	deadAfter = 10 * time.Second
 	// A machine without power does not pause: between these two times of its silence its BMC is asked. Not sooner, as an agent restarts within the first, and
 	// not later, so that a slow BMC holds up no verdict.
-	askFrom, askUntil = 2 * time.Second, 6 * time.Second
+	askFrom, askUntil = 2 * time.Second, 5 * time.Second
 	// settle is how long the power must have been off by the word of the BMC that took it. Some say so too early; and if it was another machine's power,
 	// because two BMCs are mixed up, that one has fallen silent by then.
 	settle = 5 * time.Second
@@ -192,8 +192,11 @@ func (r Record) Ripe(node string, now time.Time) bool {
 // MayBeOff reports whether the word of its BMC could spare a compute that has fallen silent the rest of the wait.
 func (r Record) MayBeOff(node string, now time.Time) bool {
 	since, silent := r.Silent[node]
-	return silent && len(r.Silent) == 1 && now.Sub(since) >= askFrom && now.Sub(since) < askUntil
+	return silent && r.oneSilent() && now.Sub(since) >= askFrom && now.Sub(since) < askUntil
 }
+
+// oneSilent reports whether a machine of which a BMC says that it is off can be only one of the cluster, even if BMCs are mixed up.
+func (r Record) oneSilent() bool { return len(r.Silent) == 1 }
 
 // AsksPower reports whether the next decision about a compute needs the word of its BMC.
 func (l Lost) AsksPower(now time.Time) bool {

@@ -110,7 +110,7 @@ func (d *decision) alive(c Compute) string {
 	switch {
 	case c.Answers:
 		return "its agent answers"
-	case min(d.Now.Sub(d.next.Silent[c.Name]), d.Now.Sub(d.Since)) < deadAfter && !d.surelyOff(c):
+	case min(d.Now.Sub(d.next.Silent[c.Name]), d.Now.Sub(d.Since)) < deadAfter && (c.Power != PowerOff || !d.next.oneSilent()):
 		return "it has not been silent for long"
 	case c.HeardBy != "":
 		return c.HeardBy + " reaches it: it runs, and so may its instances"
@@ -119,9 +119,6 @@ func (d *decision) alive(c Compute) string {
 	}
 	return ""
 }
-
-// surelyOff reports whether the machine of which a compute's BMC says that it is off can be no other one of the cluster, as it could if BMCs were mixed up.
-func (d *decision) surelyOff(c Compute) bool { return c.Power == PowerOff && len(d.next.Silent) == 1 }
 
 // judge notes a compute as lost if it is dead and has instances that can be saved.
 func (d *decision) judge(c Compute) {
