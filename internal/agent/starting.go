@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"nines/internal/health"
+	"nines/internal/host"
 	"nines/internal/service"
 )
 
 // startLimit is how long a node counts as starting at most: one of its services may never serve, and the others are of use without it.
 const startLimit = 15 * time.Minute
 
-// awaitStart has the node count as starting until all its services have served, after a boot as after its installation. The file mark remembers that
-// for an agent that is started anew.
+// awaitStart has the node count as starting until all its services have served and its boot is over, with the turns of the daemons; after its installation
+// as well. The file mark remembers that for an agent that is started anew.
 func (a *Agent) awaitStart(ctx context.Context, mark string) {
 	if _, err := os.Stat(mark); err == nil {
 		return
@@ -23,6 +24,7 @@ func (a *Agent) awaitStart(ctx context.Context, mark string) {
 	limited, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
 	a.watch.awaitAll(limited)
+	_, _ = a.Host.Run(limited, host.Cmd{Args: []string{"systemctl", "is-system-running", "--wait"}}) // how the boot ended does not matter
 	if ctx.Err() != nil {
 		return
 	}

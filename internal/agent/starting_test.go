@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"nines/internal/health"
+	"nines/internal/host"
+	"nines/internal/host/hosttest"
 	"nines/internal/model"
 	"nines/internal/service"
 )
@@ -26,7 +28,9 @@ func (p published) Listeners(*model.Cluster) []service.Listener {
 func TestANodeStartsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var serves atomic.Bool
-		a := &Agent{watch: watching(t, func(context.Context) service.Observation { return service.Observation{Serving: serves.Load()} })}
+		h, booted := hosttest.New(), make(chan struct{})
+		h.Handle("systemctl", func(host.Cmd) (host.Output, error) { <-booted; return host.Output{}, nil })
+		a := &Agent{Options: Options{Host: h}, watch: watching(t, func(context.Context) service.Observation { return service.Observation{Serving: serves.Load()} })}
 		defer a.watch.stop()
 		starting := func(after time.Duration, want bool, when string) {
 			t.Helper()
@@ -38,7 +42,9 @@ func TestANodeStartsOnce(t *testing.T) {
 		go a.awaitStart(t.Context(), mark)
 		starting(time.Minute, true, "nothing serves")
 		serves.Store(true)
-		starting(time.Minute, false, "all serves")
+		starting(time.Minute, true, "all serves, but daemons still take turns")
+		close(booted)
+		starting(time.Minute, false, "the boot is over")
 		serves.Store(false)
 		starting(time.Minute, false, "a service fails later")
 		go a.awaitStart(t.Context(), mark)
