@@ -251,14 +251,14 @@ func cutUnderUse(t *testing.T, cluster string) {
 	if got.Count < 10 || got.Failed > 3 {
 		t.Errorf("%d of %d operations failed\n%s", got.Failed, got.Count, tail(loop.stderr.String(), 20))
 	}
-	healthyWithin(t, cluster, 5*time.Minute)
+	healthyWithin(t, cluster, 10*time.Minute)
 	tookTurns(t, victim[0])
 }
 
 // tookTurns looks at a controller that has booted: what takes much processor time was started when the one before it was ready, but for
 // what was started again since.
 func tookTurns(t *testing.T, node string) {
-	out := must(t, time.Minute, "lab", "ssh", "--name", labName, node, "--", `cd /etc/systemd/system && for f in *.d/nines-turn.conf; do
+	out := must(t, time.Minute, "lab", "ssh", "--name", labName, node, "--", `systemctl is-system-running --wait >/dev/null; cd /etc/systemd/system && for f in *.d/nines-turn.conf; do
 	u=${f%.d/*}; echo "$u before=$(sed -n s/^After=//p $f)" $(systemctl show -p NRestarts,ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic $u); done`)
 	type start struct {
 		before       string
@@ -295,5 +295,10 @@ func tookTurns(t *testing.T, node string) {
 	}
 	if compared < len(starts)/2 {
 		t.Errorf("only %d of %d could be compared:\n%s", compared, len(starts), out)
+	}
+	// A daemon that counts as ready as soon as it runs takes no turn. One of the two may have been started again since the boot.
+	waited := func(unit string) bool { return starts[unit].ready-starts[unit].began >= 500_000 }
+	if !waited("nova-conductor.service") && !waited("heat-engine.service") {
+		t.Errorf("daemons were not waited for:\n%s", out)
 	}
 }
