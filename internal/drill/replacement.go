@@ -62,13 +62,23 @@ func (x *run) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return x.step("replace", "nines node replace "+node, func() error {
+	err = x.step("replace", "nines node replace "+node, func() error {
 		if x.drill.cutsMore() {
 			return x.replaceWhileCut(ctx, node)
 		}
 		return x.command(ctx, node)
 	})
+	if why, is := err.(notReplaced); is {
+		x.wound("the controller could not be replaced: " + why.Error())
+		return nil
+	}
+	return err
 }
+
+// notReplaced is why the command has failed for good. It fails its step and the drill, but the run goes on to the ledger.
+type notReplaced string
+
+func (n notReplaced) Error() string { return string(n) }
 
 // command has a person replace the controller. It is run again, as it says, where another member must serve first, and where other machines lose their power:
 // then it may end before its time. That is for as long as a site may take to be whole: all of OpenStack needs minutes after a power cut before a member may be
@@ -84,8 +94,7 @@ func (x *run) command(ctx context.Context, node string) error {
 		}
 		x.note(fmt.Sprintf("'nines node replace' ended without success: %s", failure(err)))
 		if !x.drill.cutsMore() && !mustWait(err) || time.Now().After(deadline) {
-			x.wound("the controller could not be replaced: " + failure(err))
-			return nil
+			return notReplaced(failure(err))
 		}
 		if !pause(ctx, replacePause) {
 			return context.Cause(ctx)
