@@ -78,14 +78,15 @@ func (p Program) run(ctx context.Context, lease store.Lease, log *slog.Logger) e
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", p.Command[0], err)
 	}
-	signal := func(s syscall.Signal) {
-		if err := syscall.Kill(-cmd.Process.Pid, s); err != nil && !errors.Is(err, syscall.ESRCH) {
+	program, group := cmd.Process.Pid, -cmd.Process.Pid
+	signal := func(target int, s syscall.Signal) {
+		if err := syscall.Kill(target, s); err != nil && !errors.Is(err, syscall.ESRCH) {
 			log.Warn("signal", "signal", s, "err", err)
 		}
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
-	defer signal(syscall.SIGKILL) // processes that the program left behind
+	defer signal(group, syscall.SIGKILL) // processes that the program left behind
 
 	var overdue <-chan time.Time
 	stopping := ctx.Done()
@@ -97,14 +98,15 @@ func (p Program) run(ctx context.Context, lease store.Lease, log *slog.Logger) e
 			}
 			return fmt.Errorf("%s ended: %w", p.Command[0], orEnd(err))
 		case <-lease.Lost():
-			signal(syscall.SIGKILL)
+			signal(group, syscall.SIGKILL)
 			<-exited
 			return ErrLost
 		case <-stopping:
-			signal(syscall.SIGTERM)
+			// The program ends its workers by itself. One of oslo.service that is asked twice dies at once, with the work at hand.
+			signal(program, syscall.SIGTERM)
 			stopping, overdue = nil, time.After(p.Patience)
 		case <-overdue:
-			signal(syscall.SIGKILL)
+			signal(group, syscall.SIGKILL)
 			<-exited
 			return ErrPatience
 		}

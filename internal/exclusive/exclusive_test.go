@@ -125,6 +125,25 @@ func TestAStopIsOrderly(t *testing.T) {
 	}
 }
 
+// A worker that is told to end by nobody but its program finishes what it has begun.
+func TestAStopLeavesWorkersToTheProgram(t *testing.T) {
+	s := newStage(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := s.start(ctx, s.program("a", `(trap 'echo finished >"$1"; exit' USR1; trap 'echo "broke off" >"$1"; exit' TERM; echo ready >"$1"; while :; do sleep 0.01; done) &
+		trap 'sleep 0.1; kill -USR1 $!; wait; exit 0' TERM; echo ready >"$1"; wait`))
+	s.started("a")
+	s.next()
+	s.next()
+	cancel()
+	if said := s.next(); said != "finished" {
+		t.Errorf("the worker %s", said)
+	}
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+}
+
 func TestPatienceEnds(t *testing.T) {
 	s := newStage(t)
 	ctx, cancel := context.WithCancel(t.Context())
