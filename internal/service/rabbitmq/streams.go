@@ -40,17 +40,27 @@ func followStreams(ctx context.Context, env service.Env, all []queue) error {
 	return nil
 }
 
-// followAtOnce does so right after the first start of a member: clients come as soon as it serves. What fails is tried again by the looks at replicas.
+// followTries is how often a new member asks for its streams. A machine that is being installed is busy, and rabbitmqctl gives up on a broker that is late.
+const followTries = 3
+
+// followAtOnce does so right after the first start of a member: clients come as soon as it serves. What still fails is left to the looks at replicas.
 func (s *Service) followAtOnce(ctx context.Context, env service.Env) {
 	api, err := s.api(env)
 	if err != nil {
 		return
 	}
-	all, err := api.queues(ctx)
-	if err == nil {
-		err = followStreams(ctx, env, all)
-	}
-	if err != nil {
+	followPatiently(ctx, env, api.queues)
+}
+
+func followPatiently(ctx context.Context, env service.Env, queues func(context.Context) ([]queue, error)) {
+	for range followTries {
+		all, err := queues(ctx)
+		if err == nil {
+			err = followStreams(ctx, env, all)
+		}
+		if err == nil || ctx.Err() != nil {
+			return
+		}
 		env.Log.Warn("streams of a new member", "err", err)
 	}
 }

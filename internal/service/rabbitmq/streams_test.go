@@ -1,6 +1,8 @@
 package rabbitmq
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -42,5 +44,26 @@ func TestFollowStreams(t *testing.T) {
 				t.Errorf("asked %d times, %v", asked, err)
 			}
 		})
+	}
+}
+
+// A new member whose broker is late asks again, but not for ever.
+func TestFollowPatiently(t *testing.T) {
+	lacking := func(context.Context) ([]queue, error) {
+		return []queue{{Name: "compute_fanout", VHost: "/", Type: "stream", Members: []string{"rabbit@ctl2"}}}, nil
+	}
+	for late, want := range map[int]int{0: 1, 1: 2, 100: followTries} {
+		h, asked := hosttest.New(), 0
+		h.Handle("rabbitmqctl", func(host.Cmd) (host.Output, error) {
+			if asked++; asked <= late {
+				return host.Output{}, errors.New("exit code 69")
+			}
+			return host.Output{Stdout: []byte("[]\n")}, nil
+		})
+		cluster := servicetest.Cluster()
+		followPatiently(t.Context(), service.Env{Host: h, Cluster: cluster, Node: cluster.Nodes[0], Log: slog.New(slog.DiscardHandler)}, lacking)
+		if asked != want {
+			t.Errorf("late %d times: asked %d times, want %d", late, asked, want)
+		}
 	}
 }
