@@ -190,6 +190,9 @@ func (m labMachines) On(ctx context.Context, node string) error  { return m.lab.
 func (m labMachines) Stop(ctx context.Context, node string) error {
 	return m.lab.PowerStop(ctx, node)
 }
+func (m labMachines) KillDisk(ctx context.Context, node string) error {
+	return m.lab.KillDisk(ctx, node)
+}
 func (m labMachines) Reinstall(ctx context.Context, node string) error {
 	return m.lab.Reinstall(ctx, progress.Discard, node)
 }

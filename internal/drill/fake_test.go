@@ -174,6 +174,10 @@ func (s *site) Stop(_ context.Context, node string) error {
 	return s.hurt("stop", node)
 }
 
+func (s *site) KillDisk(_ context.Context, node string) error {
+	return s.hurt("kill the disk of", node)
+}
+
 func (s *site) Reinstall(_ context.Context, node string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

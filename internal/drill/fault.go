@@ -52,6 +52,9 @@ func (x *run) fault() fault {
 		if x.drill.Site != nil {
 			return fault{x.switchOff, x.switchAllOn, "power on " + node}
 		}
+		if x.drill.Replacement != nil {
+			return fault{inject: x.killDisk}
+		}
 		return fault{does(m.Cut), does(m.On), "power on " + node}
 	case ByCable:
 		return fault{does(m.CableOut), does(m.CableIn), "put the cable of " + node + " in again"}
@@ -149,7 +152,7 @@ func (x *run) undo(ctx context.Context) error {
 	f := x.fault()
 	healed := func() { x.report.HealedAfter = (time.Since(x.load.start) - x.struck).Milliseconds() }
 	switch {
-	case x.emptied > 0:
+	case x.diskDead:
 		healed()
 		return x.leftEmpty(ctx)
 	case x.mended:

@@ -14,6 +14,8 @@ type Machines interface {
 	On(ctx context.Context, node string) error
 	// Stop shuts a machine down as it wants to be shut down.
 	Stop(ctx context.Context, node string) error
+	// KillDisk is Cut, and the machine starts no more from that disk, though a leader switches it on again after it was fenced.
+	KillDisk(ctx context.Context, node string) error
 	// Reinstall gives a machine an empty disk with a fresh system. On return SSH answers there.
 	Reinstall(ctx context.Context, node string) error
 	// Lose has a machine that runs lose a file, for good.

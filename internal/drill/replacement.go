@@ -50,18 +50,20 @@ func replacementDrills(c *model.Cluster) []Drill {
 // byHand says what a person does on real servers, where no drill installs a machine anew.
 const byHand = "outside of a lab, nines cannot take a machine's disk away and install it anew. To go through it by hand: switch a controller off, install Debian there with its name and addresses, then 'nines node replace'"
 
+// killDisk is the fault. From here on the controller's data is gone, however the run ends.
+func (x *run) killDisk(ctx context.Context) error {
+	x.diskDead = true
+	return x.Machines.KillDisk(ctx, x.report.Node)
+}
+
 // replace installs the machine anew and has it take the controller's place.
 func (x *run) replace(ctx context.Context) error {
 	node := x.report.Node
-	err := x.step("reinstall", "install the machine of "+node+" anew", func() error {
-		x.emptied = time.Since(x.load.start) // from here on its data is gone
-		err := x.Machines.Reinstall(ctx, node)
-		x.emptied = time.Since(x.load.start)
-		return err
-	})
+	err := x.step("reinstall", "install the machine of "+node+" anew", func() error { return x.Machines.Reinstall(ctx, node) })
 	if err != nil {
 		return err
 	}
+	x.emptied = time.Since(x.load.start)
 	err = x.step("replace", "nines node replace "+node, func() error {
 		if x.drill.cutsMore() {
 			return x.replaceWhileCut(ctx, node)
@@ -157,11 +159,15 @@ func (x *run) replacedInTime() {
 	}
 }
 
-// leftEmpty gives the machine its power where the run has ended between the old one and the new one, and says what a person has to do.
+// leftEmpty gives the machine a system and its power where the run has ended between the old one and the new one, and says what a person has to do.
 func (x *run) leftEmpty(ctx context.Context) error {
 	if x.replaced {
 		return nil
 	}
-	return errors.Join(x.Machines.On(ctx, x.report.Node),
+	start := x.Machines.On
+	if x.emptied == 0 {
+		start = x.Machines.Reinstall
+	}
+	return errors.Join(start(ctx, x.report.Node),
 		errors.New("its machine may be empty: 'nines node replace "+x.report.Node+"' has it take the controller's place"))
 }

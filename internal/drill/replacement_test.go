@@ -76,7 +76,7 @@ func TestReplaceController(t *testing.T) {
 				t.Errorf("%s: %s; want %q", rep.Verdict, reasons, tc.reason)
 			}
 			order := slices.Clone(tc.site.log)
-			if len(order) < 3 || order[0] != "cut "+rep.Node || order[1] != "reinstall "+rep.Node {
+			if len(order) < 3 || order[0] != "kill the disk of "+rep.Node || order[1] != "reinstall "+rep.Node {
 				t.Errorf("%s: %q", rep.Node, order)
 			}
 			if rep.Verdict == Pass && rep.ReplacedAfter < tc.site.takes.Milliseconds() {
@@ -125,6 +125,21 @@ func TestReplacementThatWasNotMeasured(t *testing.T) {
 	if _, err := runner.Run(t.Context(), drillNamed(t, "replace-controller"), 1); err == nil || !strings.Contains(err.Error(), "install Debian") {
 		t.Errorf("on real servers: %v", err)
 	}
+}
+
+// A run that is interrupted before the machine was installed anew leaves none behind that cannot start.
+func TestReplacementInterruptedWithoutADisk(t *testing.T) {
+	r := &rebuilding{site: &site{vip: "ctl1"}}
+	runner := runnerFor(t, r.site)
+	runner.Person = r
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), holdPower)
+		defer cancel()
+		rep, err := runner.Run(ctx, drillNamed(t, "replace-controller"), 1)
+		if want := []string{"kill the disk of " + rep.Node, "reinstall " + rep.Node, "close"}; err == nil || !slices.Equal(r.log, want) {
+			t.Errorf("%v after %q, want an error after %q", err, r.log, want)
+		}
+	})
 }
 
 func TestReplacementNeedsOthers(t *testing.T) {

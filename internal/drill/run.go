@@ -73,7 +73,8 @@ type run struct {
 	other    *history          // that the drill gave one of them
 	booted   map[string]string // when each machine was, before the fault; nil: it does not matter
 	bmcDead  string            // the machine whose BMC the drill has ended
-	// emptied is when SSH answered on the machine that was installed anew; replaced: it has taken the controller's place.
+	// diskDead: the controller's data is gone; emptied is when SSH answered on the machine that was installed anew; replaced: it has taken the place.
+	diskDead bool
 	emptied  time.Duration
 	replaced bool
 

@@ -230,8 +230,11 @@ type bmcPower struct {
 	node string
 }
 
-// on reports whether anything of the machine still runs: what has just been killed may not be gone yet.
+// on reports whether the machine has power, or anything of it still runs: what has just been killed may not be gone yet.
 func (p bmcPower) on() (bool, error) {
+	if _, err := os.Stat(p.lab.stalled(p.node)); err == nil {
+		return true, nil
+	}
 	pids, err := cgroupProcesses(p.lab.Name(), p.node)
 	return len(pids) > 0, err
 }

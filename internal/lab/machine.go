@@ -25,7 +25,7 @@ import (
 // there. A machine whose creation was interrupted is made anew: nothing of
 // value is on it yet.
 func (l *Lab) createMachine(ctx context.Context, node nodeSpec) error {
-	if _, err := os.Stat(l.created(node.Name)); err == nil {
+	if l.hasDisk(node.Name) {
 		return nil
 	}
 	if err := l.takeApart(node); err != nil {
@@ -315,7 +315,7 @@ func (l *Lab) takeApart(node nodeSpec) error {
 	if err := awaitDetached(l.disk(node.Name).file); err != nil {
 		return err
 	}
-	return errors.Join(removeCgroups(deadline, l.Name(), node.Name), removeNspawnFiles(machineName(l.Name(), node.Name)))
+	return errors.Join(removeCgroups(deadline, l.Name(), node.Name), removeNspawnFiles(machineName(l.Name(), node.Name)), removeIfThere(l.stalled(node.Name)))
 }
 
 // removeNspawnFiles removes what systemd-nspawn leaves when it is killed. It

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"nines/internal/progress"
@@ -36,6 +37,20 @@ func (l *Lab) Reinstall(ctx context.Context, emit progress.Emit, nodes ...string
 	}
 	return l.startMachines(ctx, emit, nodes...)
 }
+
+// KillDisk takes the power of the machines, and their disks for good. Such a machine can be switched on, and starts nothing until it is installed anew.
+func (l *Lab) KillDisk(ctx context.Context, nodes ...string) error {
+	return l.eachNode(ctx, nodes, func(_ context.Context, n nodeSpec) error { return l.wipe(n) })
+}
+
+// hasDisk reports whether there is something for the machine to start from.
+func (l *Lab) hasDisk(node string) bool {
+	_, err := os.Stat(l.created(node))
+	return err == nil
+}
+
+// stalled is the file that says that a machine without a disk has power. No process tells that to its BMC.
+func (l *Lab) stalled(node string) string { return filepath.Join(l.runDir(), node+".stalled") }
 
 // wipe takes the machine's power, and everything that makes a later start take up its former disk. Interrupted after that, 'lab up' makes it anew.
 func (l *Lab) wipe(n nodeSpec) error {
