@@ -79,13 +79,16 @@ func areControllers(t *testing.T, cluster string, names ...string) {
 	t.Helper()
 	healthyWithin(t, cluster, 5*time.Minute)
 	unchanged(t, cluster)
-	for _, list := range []string{
+	lists := []string{
 		"compute service list --service nova-conductor -f value -c Host",
 		"compute service list --service nova-scheduler -f value -c Host",
 		"volume service list --service cinder-scheduler -f value -c Host",
 		`network agent list -f value -c "Agent Type" -c Host | sed -n "s/.*Gateway.* //p"`,
-		"orchestration service list -f value -c Hostname",
-	} {
+	}
+	if strings.Contains(openstack(t, "service list -f value -c Type"), "orchestration") {
+		lists = append(lists, "orchestration service list -f value -c Hostname")
+	}
+	for _, list := range lists {
 		have := strings.Fields(openstack(t, list))
 		slices.Sort(have)
 		if have = slices.Compact(have); !slices.Equal(have, names) { // Heat lists each start of an engine

@@ -113,7 +113,7 @@ func openstack(t *testing.T, words string) string {
 }
 
 // server is an instance as the ordinary client lists it.
-type server struct{ Name, Host, Status string }
+type server struct{ ID, Name, Host, Status string }
 
 // hosted is the instance of a smoke test.
 func hosted(t *testing.T, things string) server {

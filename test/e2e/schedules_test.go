@@ -14,7 +14,8 @@ import (
 )
 
 // TestComputeSchedules hurts computes at random while an instance runs there: power cuts, partitions, frozen agents, BMCs that fail, one over the other. It never runs
-// twice, and is back when all is over. By hand, on a cloud that is up: NINES_E2E_UP=lab NINES_E2E_INTERRUPTS=20 NINES_E2E_SEED=1.
+// twice, and is back when all is over. By hand, on a cloud that is up: NINES_E2E_UP=lab NINES_E2E_INTERRUPTS=20 NINES_E2E_SEED=1. Most of a schedule is waiting, so labs
+// may run side by side with different seeds.
 func TestComputeSchedules(t *testing.T) {
 	cluster := useLab(t)
 	withInstanceHA(t, cluster)
@@ -23,13 +24,18 @@ func TestComputeSchedules(t *testing.T) {
 	fromVolume(t, things)
 
 	n, first := trialsAsked(t)
-	moved := 0
+	vm, moved := hosted(t, things), 0
+	address := floating(t, vm)
 	for seed := first; seed < first+uint64(n); seed++ {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			if scheduled(t, cluster, things, seed) {
-				moved++
-			}
-		})
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { scheduled(t, cluster, vm, address, seed) })
+		before := vm
+		if vm = hosted(t, things); vm.Status != "ACTIVE" {
+			t.Fatalf("after schedule %d: %+v", seed, vm)
+		}
+		if vm.Host != before.Host {
+			moved++
+			t.Logf("schedule %d: the instance went on at %s", seed, vm.Host)
+		}
 	}
 	t.Logf("the instance went on elsewhere in %d of %d schedules", moved, n)
 	if moved == 0 {
@@ -65,11 +71,10 @@ var hurts = []struct {
 	{"its BMC has another password", []string{"bmc", "password", "NODE"}},
 }
 
-// scheduled draws some faults and their moments, mends all, and wants the instance back with all that it had written. It reports whether that is on another compute.
-func scheduled(t *testing.T, cluster, things string, seed uint64) (moved bool) {
+// scheduled draws some faults and their moments, mends all, and wants the instance back with all that it had written.
+func scheduled(t *testing.T, cluster string, vm server, address string, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
-	vm := hosted(t, things)
-	most, counter := together(t), followCounter(t, vm)
+	most, counter := together(t, vm), followCounter(t, address)
 	faults := 1 + r.IntN(3)
 	decisive := r.IntN(faults) // without one that silences the instance's compute there is nothing to decide
 	for i := range faults {
@@ -88,22 +93,20 @@ func scheduled(t *testing.T, cluster, things string, seed uint64) (moved bool) {
 	time.Sleep(time.Duration(r.Int64N(int64(time.Minute))))
 	mended(t)
 	healthyWithin(t, cluster, 8*time.Minute)
-	goesOn(t, things)
+	counter.neverWentBack(t)
 	if n := most(); n != 1 { // 0: it was never seen, and nothing is shown
 		t.Errorf("%s was seen to run %d times at once", vm.Name, n)
 	}
-	counter.neverWentBack(t)
-	return hosted(t, things).Host != vm.Host
 }
 
 // counter is a client that asks an instance each second for the number that it has last written to its disk.
 type counter struct{ *command }
 
 // followCounter returns when the instance has said one.
-func followCounter(t *testing.T, vm server) counter {
+func followCounter(t *testing.T, address string) counter {
 	t.Helper()
 	const script = `for i in $(seq 3600); do curl --noproxy '*' -fsm 2 http://$0/written && echo counting >&2; sleep 1; done`
-	c := counter{begin(t, "lab", "exec", "--name", labName, "--", "sh", "-c", script, floating(t, vm))}
+	c := counter{begin(t, "lab", "exec", "--name", labName, "--", "sh", "-c", script, address)}
 	c.says(t, 2*time.Minute, "counting")
 	return c
 }
@@ -136,14 +139,14 @@ func mended(t *testing.T) {
 	}
 }
 
-// together watches the processes of all machines, which this one runs, and tells how many had the same instance's disk at most at the same time.
-func together(t *testing.T) (most func() int) {
+// together watches the processes of all machines, which this one runs, and tells how many ran the instance at most at the same time.
+func together(t *testing.T, vm server) (most func() int) {
 	var highest atomic.Int64
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
 		for {
-			if n := int64(sameInstance()); n > highest.Load() {
+			if n := int64(running(vm)); n > highest.Load() {
 				highest.Store(n)
 			}
 			select {
@@ -166,22 +169,14 @@ func together(t *testing.T) (most func() int) {
 	return end
 }
 
-// sameInstance is how many QEMUs run for the instance that has most.
-func sameInstance() (most int) {
+// running is how many QEMUs run for the instance.
+func running(vm server) (n int) {
 	all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	count := map[string]int{}
 	for _, file := range all {
-		line, err := os.ReadFile(file)
-		if err != nil || !bytes.Contains(line, []byte("qemu-system")) {
-			continue // it has ended
-		}
-		words := strings.Split(string(line), "\x00")
-		for i, word := range words[:len(words)-1] {
-			if word == "-uuid" {
-				count[words[i+1]]++
-				most = max(most, count[words[i+1]])
-			}
+		line, _ := os.ReadFile(file) // nothing if it has ended
+		if bytes.Contains(line, []byte("qemu-system")) && bytes.Contains(line, []byte("\x00-uuid\x00"+vm.ID+"\x00")) {
+			n++
 		}
 	}
-	return most
+	return n
 }
