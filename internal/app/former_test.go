@@ -89,3 +89,37 @@ func TestLeftNodesThatComeBackAreForgotten(t *testing.T) {
 		}
 	}
 }
+
+// Neutron speaks to the leading member of OVN's databases, and after a restart to none on a controller that leaves: so none there may be left to lead.
+func TestOVNLeavesBeforeNeutronRestarts(t *testing.T) {
+	m := convergetest.New(Services())
+	o := operated(t, m)
+	three, err := convergetest.Cluster(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	five := *three
+	five.Nodes = slices.Clone(three.Nodes)
+	for name, address := range map[string]string{"ctl4": "10.64.0.14", "ctl5": "10.64.0.15"} {
+		n := three.Nodes[0]
+		n.Name, n.Addresses = name, map[model.NetworkName]netip.Addr{model.Management: netip.MustParseAddr(address)}
+		five.Nodes = append(five.Nodes, n)
+	}
+	o.apply(&five)
+	var order []string
+	for _, op := range o.apply(change.Toward(&five, three)) {
+		_, stays := three.Node(op.Node)
+		switch {
+		case op.Service == "ovn" && op.Kind == "action":
+			order = append(order, "forget")
+		case op.Restarts == "neutron-api.service" && stays:
+			order = append(order, "neutron restarts")
+		case !stays && (op.Service == "ovn" || op.Service == "neutron"):
+			order = append(order, op.Service+" ends")
+		}
+	}
+	want := []string{"ovn ends", "forget", "ovn ends", "forget", "neutron restarts", "neutron ends"}
+	if got := slices.Compact(order); !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

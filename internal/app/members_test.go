@@ -92,8 +92,8 @@ func comeAndGo(t *testing.T, engine model.VIPEngine) {
 	become(5)
 	var left []string // nodes, as their units stop
 	for _, op := range become(3) {
-		if op.Service == string(engine) {
-			continue // which leaves first
+		if op.Service == string(engine) || op.Service == "ovn" {
+			continue // these leave first
 		}
 		switch former := op.Node == "ctl4" || op.Node == "ctl5"; {
 		case former && (len(left) == 0 || left[len(left)-1] != op.Node):

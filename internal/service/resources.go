@@ -17,11 +17,11 @@ func Resources(all []Service, c *model.Cluster, s secret.Source) ([]plan.Resourc
 	}
 	provided := map[string]bool{}
 	for i, r := range out {
-		for _, capability := range r.Provides {
-			provided[capability] = true
-		}
 		if r.Unit != nil {
-			out[i].Provides = append(slices.Clone(r.Provides), settled)
+			out[i].Provides = append(slices.Clone(r.Provides), settled, settledOf(r.Service))
+		}
+		for _, capability := range out[i].Provides {
+			provided[capability] = true
 		}
 	}
 	computes := slices.DeleteFunc(slices.Clone(c.Former), func(n model.Node) bool { return n.Has(model.RoleController) })
@@ -31,9 +31,7 @@ func Resources(all []Service, c *model.Cluster, s secret.Source) ([]plan.Resourc
 	}
 	for i, r := range ends {
 		ends[i].Unit.Member = nil
-		if provided[Released(r.Node)] {
-			ends[i].Needs = []string{Released(r.Node)}
-		}
+		ends[i].Needs = among(provided, Released(r.Node))
 	}
 	members, err := partings(all, c, s, provided)
 	return slices.Concat(out, ends, members), err
@@ -42,43 +40,50 @@ func Resources(all []Service, c *model.Cluster, s secret.Source) ([]plan.Resourc
 // settled is the capability that all units of the nodes that stay are as they are to be.
 const settled = "settled"
 
-// partings are the ends of former controllers, one controller after the other: each is a member of quorums until then. What moves the VIP leaves first, the rest when
-// all else is in place.
+// settledOf is the same for the units of one service.
+func settledOf(service string) string { return settled + " " + service }
+
+// partings are the ends of former controllers, one controller after the other: each is a member of quorums until then. What moves the VIP leaves first, then
+// each EarlyLeaver, and the rest when all else is in place.
 func partings(all []Service, c *model.Cluster, s secret.Source, provided map[string]bool) ([]plan.Resource, error) {
-	var engine, rest []plan.Resource
-	leaving := c.FormerControllers()
+	var engine, early, rest []plan.Resource
+	leaving, previous := c.FormerControllers(), ""
 	for i, n := range leaving {
 		ends, err := ends(all, c, leaving[i:], s) // those before it have left by then
 		if err != nil {
 			return nil, err
 		}
-		first := len(rest)
 		for _, r := range ends {
-			switch {
-			case r.Node != n.Name:
+			if r.Node != n.Name {
+				continue
+			}
+			switch _, leavesEarly := Running[EarlyLeaver](all, c)[r.Service]; {
 			case r.Service == string(c.VIP.Engine):
 				r.Provides = append(r.Provides, Unseated(n.Name))
 				engine = append(engine, r)
+			case leavesEarly:
+				r.Provides = append(r.Provides, EndedOf(r.Service, n.Name))
+				r.Needs = among(provided, settledOf(r.Service), ForgottenBy(r.Service, previous))
+				early = append(early, r)
 			default:
+				r.Needs = among(provided, settled, Released(n.Name), Forgotten(previous))
 				rest = append(rest, r)
 			}
 		}
-		if len(rest) > first {
-			if rest[first].Needs = []string{settled}; provided[Released(n.Name)] {
-				rest[first].Needs = append(rest[first].Needs, Released(n.Name))
-			}
-			if i > 0 && provided[Forgotten(leaving[i-1].Name)] {
-				rest[first].Needs = append(rest[first].Needs, Forgotten(leaving[i-1].Name))
-			}
-		}
+		previous = n.Name
 	}
-	out := append(engine, rest...)
+	out := slices.Concat(engine, early, rest)
 	for i := range out {
 		if out[i].After = nil; i > 0 {
 			out[i].After = []plan.ID{out[i-1].ID}
 		}
 	}
 	return out, nil
+}
+
+// among are those of the capabilities that something provides.
+func among(provided map[string]bool, capabilities ...string) []string {
+	return slices.DeleteFunc(capabilities, func(c string) bool { return !provided[c] })
 }
 
 // Unseated is the capability that the engine of the VIP has ended on a former controller.
@@ -142,6 +147,12 @@ func Ended(node string) string { return "ended " + node }
 // Forgotten is the capability that no member of a quorum counts one on that former node any more. The next controller leaves after that: of four members two would be no
 // majority.
 func Forgotten(node string) string { return "forgotten " + node }
+
+// EndedOf is Ended for the units of an EarlyLeaver.
+func EndedOf(service, node string) string { return Ended(node) + " " + service }
+
+// ForgottenBy is Forgotten for the members of an EarlyLeaver.
+func ForgottenBy(service, node string) string { return Forgotten(node) + " " + service }
 
 // InUseError is what a Check returns where the step would take something away that is in use. A plan with it is blocked.
 type InUseError struct{ Text, Next string }

@@ -229,6 +229,12 @@ type Starter interface {
 	Starts(c *model.Cluster, n model.Node) (apis, daemons []string)
 }
 
+// EarlyLeaver is a Service whose clients work with its leading member alone. Those that start anew know only the controllers that stay, so it ends on a former
+// controller before they do. Its step that forgets the member there needs EndedOf, and provides ForgottenBy.
+type EarlyLeaver interface {
+	LeavesEarly()
+}
+
 // Reporter is a Service with daemons that answer no requests, and note now and then that they work.
 type Reporter interface {
 	// Unreported are the units of the node's daemons that have not done so for too long, and for how long, by what was observed there.

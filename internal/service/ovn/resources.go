@@ -46,8 +46,10 @@ func (s *Service) Resources(c *model.Cluster, _ secret.Source) ([]plan.Resource,
 		}
 	}
 	for _, n := range c.FormerControllers() {
-		out = append(out, plan.Resource{ID: id(first, "action", actionForget+"-"+n.Name), Service: Name, Node: first,
-			Needs: []string{service.Ended(n.Name)}, Provides: []string{service.Forgotten(n.Name)}, Action: &plan.Action{Name: actionForget, Args: map[string]string{"name": n.Name}, Timeout: removeTimeout}})
+		forget := plan.Resource{ID: id(first, "action", actionForget+"-"+n.Name), Service: Name, Node: first,
+			Needs: []string{service.EndedOf(Name, n.Name)}, Provides: []string{service.ForgottenBy(Name, n.Name)},
+			Action: &plan.Action{Name: actionForget, Args: map[string]string{"name": n.Name}, Timeout: removeTimeout}}
+		out, ready.After = append(out, forget), append(ready.After, forget.ID)
 	}
 	return append(append(out, ready), service.CertificateResources(Name, controllers)...), nil
 }
