@@ -20,9 +20,9 @@ const (
 	// bootTime is how long a machine may boot: one of its services may wait for another machine for ever. A controller of a whole cloud on two slow
 	// processors takes six minutes. If it got its whole share in the middle of that, the others could not answer logins.
 	bootTime = 15 * time.Minute
-	// installTime is the same for a machine that is being installed. It is short, because an apply starts services side by side and does not wait for ever:
-	// beside a cloud under load on two slow processors, starts ran out of time after five minutes with the small share.
-	installTime = 2 * time.Minute
+	// installTime is the same for a machine that is being installed. A controller of a whole cloud takes five minutes there; with its whole share after two,
+	// the others' APIs were away for up to ten seconds. It is not longer, because an apply gives a start eight to ten minutes.
+	installTime = 6 * time.Minute
 )
 
 // settledUnit writes pathSettled at the end of the boot.
