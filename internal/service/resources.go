@@ -48,20 +48,19 @@ func settledOf(service string) string { return settled + " " + service }
 func partings(all []Service, c *model.Cluster, s secret.Source, provided map[string]bool) ([]plan.Resource, error) {
 	var engine, early, rest []plan.Resource
 	leaving, previous := c.FormerControllers(), ""
+	earlyLeavers := Running[EarlyLeaver](all, c)
 	for i, n := range leaving {
 		ends, err := ends(all, c, leaving[i:], s) // those before it have left by then
 		if err != nil {
 			return nil, err
 		}
 		for _, r := range ends {
-			if r.Node != n.Name {
-				continue
-			}
-			switch _, leavesEarly := Running[EarlyLeaver](all, c)[r.Service]; {
+			switch {
+			case r.Node != n.Name:
 			case r.Service == string(c.VIP.Engine):
 				r.Provides = append(r.Provides, Unseated(n.Name))
 				engine = append(engine, r)
-			case leavesEarly:
+			case earlyLeavers[r.Service] != nil:
 				r.Provides = append(r.Provides, EndedOf(r.Service, n.Name))
 				r.Needs = among(provided, settledOf(r.Service), ForgottenBy(r.Service, previous))
 				early = append(early, r)

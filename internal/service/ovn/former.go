@@ -8,7 +8,7 @@ import (
 	"nines/internal/service"
 )
 
-// LeavesEarly implements service.EarlyLeaver: Neutron does not start where none of the members that it knows leads, and a leader cannot be told whom to hand over to.
+// LeavesEarly implements service.EarlyLeaver: Neutron does not start where none of the members that it knows leads.
 func (*Service) LeavesEarly() {}
 
 // forgotten: neither database has a member on the controller that has left.
