@@ -23,7 +23,7 @@ const Name = "openvswitch"
 const (
 	UnitDatabase = "ovsdb-server.service"
 	UnitSwitch   = "ovs-vswitchd.service"
-	// UnitTaps keeps the interfaces of instances up, on computes.
+	// UnitTaps looks after the interfaces of instances, on computes.
 	UnitTaps = "nines-switch-taps.service"
 )
 

@@ -1,14 +1,17 @@
 package openvswitch
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 )
 
-// tapsScenario is what goes on in a network of its own: interfaces that are there before the script starts, that come later, and that are set down
-// behind libvirt's back.
+// tapsScenario is what goes on in a network of its own: interfaces that are there before the script starts, that come later, that are set down
+// behind libvirt's back, and that are deleted.
 const tapsScenario = `set -eu
 await() { # INTERFACE PATTERN-OF-ITS-FLAGS
 	for i in $(seq 100); do
@@ -38,28 +41,52 @@ ip link delete tap01234567-89
 ip link set tapfedcba98-76 down
 await tapfedcba98-76 "$up" # what came before it was seen by then
 case $(ip -oneline link show tap0) in $up) echo "tap0 was set up"; exit 1 ;; esac
+ip link delete tap0
+ip link set tapfedcba98-76 down
+await tapfedcba98-76 "$up"
 kill $script
 `
 
-func TestInstancesInterfacesAreKeptUp(t *testing.T) {
-	script := filepath.Join(t.TempDir(), "nines-switch-taps")
-	f, err := os.OpenFile(script, os.O_CREATE|os.O_WRONLY, 0o755)
-	if err != nil {
+func TestInstancesInterfacesAreLookedAfter(t *testing.T) {
+	const letGo = `ovs-appctl .* dpctl/del-if netdev@ovs-netdev tap01234567-89\n`
+	for name, tc := range map[string]struct{ exit, asked string }{
+		"userspace forwards":  {"0", letGo + `ovs-vsctl .* set interface tap01234567-89 other_config:nines-deleted=\d+\n`},
+		"the kernel forwards": {"2", letGo},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if asked := playTaps(t, tc.exit); !regexp.MustCompile(`^` + tc.asked + `$`).MatchString(asked) {
+				t.Errorf("the switch was asked:\n%s", asked)
+			}
+		})
+	}
+}
+
+// playTaps runs the scenario with tools of the switch that end as they are told, and returns what they were asked.
+func playTaps(t *testing.T, exit string) string {
+	t.Helper()
+	var script strings.Builder
+	if err := templates.ExecuteTemplate(&script, "nines-switch-taps.tmpl", nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := templates.ExecuteTemplate(f, "nines-switch-taps.tmpl", nil); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
+	dir := t.TempDir()
+	tool := fmt.Sprintf("#!/bin/sh\necho \"${0##*/} $*\" >>%s/asked\nexit %s\n", dir, exit)
+	for name, text := range map[string]string{"nines-switch-taps": script.String(), "ovs-appctl": tool, "ovs-vsctl": tool} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
+			t.Fatal(err)
+		}
 	}
 	alone := []string{"--net", "--pid", "--fork", "--kill-child"}
 	if os.Geteuid() != 0 { // root of a user namespace may do the same there
 		alone = append(alone, "--user", "--map-root-user")
 	}
-	c := exec.Command("unshare", append(alone, "--", "sh", "-c", tapsScenario, "sh", script)...)
-	c.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
+	c := exec.Command("unshare", append(alone, "--", "sh", "-c", tapsScenario, "sh", "nines-switch-taps")...)
+	c.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH")+":/usr/sbin:/sbin")
 	if out, err := c.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Fatalf("%v\n%s", err, out)
 	}
+	asked, err := os.ReadFile(filepath.Join(dir, "asked"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(asked)
 }
