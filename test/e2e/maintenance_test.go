@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -16,6 +17,7 @@ func TestMaintenance(t *testing.T) {
 	things := smoked(t, cluster)
 	t.Cleanup(func() { nines(t, 5*time.Minute, "-c", cluster, "smoke", "--clean") })
 	t.Run("drain", func(t *testing.T) { drainedAndFilled(t, cluster, things) })
+	t.Run("new interface", func(t *testing.T) { startedByLibvirt(t, things) })
 	t.Run("reboot", func(t *testing.T) { maintained(t, cluster, hosted(t, things), "node", "reboot") })
 	t.Run("upgrade", func(t *testing.T) { upgraded(t, cluster, things) })
 	t.Run("processor", func(t *testing.T) { namedProcessor(t, cluster, things) })
@@ -36,6 +38,13 @@ func drainedAndFilled(t *testing.T, cluster, things string) {
 			}
 		})
 	}
+}
+
+// startedByLibvirt does what Nova does for a soft reboot, which this guest would not obey: the instance gets a new interface of the old name, and the switch is not told.
+func startedByLibvirt(t *testing.T, things string) {
+	vm := hosted(t, things)
+	on(t, vm.Host, "virsh destroy "+vm.ID+" && virsh start "+vm.ID)
+	goesOn(t, things)
 }
 
 // upgraded has a compute take some of its packages for old ones, among them those whose scripts write configuration.
@@ -93,27 +102,47 @@ func namedProcessor(t *testing.T, cluster, things string) {
 	on(t, vm.Host, "pgrep -f -- '-cpu [N]ehalem'")
 }
 
-var answerPattern = regexp.MustCompile(`(?m)^\[([\d.]+)\] \d+ bytes from`)
+var answerPattern = regexp.MustCompile(`(?m)^\[([\d.]+)\] \d+ bytes from.*\n`)
 
 // pinged asks an instance five times a second while f runs. It is promised an answer in each second.
 func pinged(t *testing.T, vm server, f func()) {
 	t.Helper()
-	ping := begin(t, "lab", "exec", "--name", labName, "--", "sh", "-c", `ping -c 1 -w 60 $0 >/dev/null; echo asking >&2; exec ping -D -n -i 0.2 -w 1000 $0`, floating(t, vm))
+	// It is bounded by a count: with a deadline ping ends at the first error that the network tells it, and all that follows would look like silence.
+	ping := begin(t, "lab", "exec", "--name", labName, "--", "sh", "-c", `ping -c 1 -w 60 $0 >/dev/null; echo asking >&2; exec ping -D -n -i 0.2 -c 5000 $0`, floating(t, vm))
 	ping.says(t, 2*time.Minute, "asking")
 	began := time.Now()
 	f()
 	ended := time.Now()
 	_ = ping.cmd.Process.Signal(os.Interrupt) // it may have ended by itself
 	<-ping.ended
-	last, longest := began, time.Duration(0)
-	for _, m := range answerPattern.FindAllStringSubmatch(ping.stdout.String(), -1) {
-		seconds, _ := strconv.ParseFloat(m[1], 64) // the pattern lets only numbers through
-		at := time.UnixMilli(int64(seconds * 1000))
-		last, longest = at, max(longest, at.Sub(last))
-	}
-	longest = max(longest, ended.Sub(last))
-	t.Logf("done after %.0f s; at most %.2f s between two answers", ended.Sub(began).Seconds(), longest.Seconds())
+	from, longest := longestSilence(ping.stdout.String(), began, ended)
+	t.Logf("done after %.0f s; at most %.2f s between two answers, from %s", ended.Sub(began).Seconds(), longest.Seconds(), from.UTC().Format("15:04:05.000"))
 	if longest > farTooLong*time.Second {
-		t.Errorf("no answer for %s", longest)
+		t.Errorf("no answer for %s; beside its answers ping said:\n%s%s", longest, tail(answerPattern.ReplaceAllString(ping.stdout.String(), ""), 20), tail(ping.stderr.String(), 10))
+		logNetwork(t, from)
+	}
+}
+
+// longestSilence reads what ping has printed between two moments.
+func longestSilence(printed string, began, ended time.Time) (from time.Time, longest time.Duration) {
+	moments := []time.Time{began}
+	for _, m := range answerPattern.FindAllStringSubmatch(printed, -1) {
+		seconds, _ := strconv.ParseFloat(m[1], 64) // the pattern lets only numbers through
+		moments = append(moments, time.UnixMilli(int64(seconds*1000)))
+	}
+	moments = append(moments, ended)
+	for i, at := range moments[1:] {
+		if silence := at.Sub(moments[i]); silence > longest {
+			from, longest = moments[i], silence
+		}
+	}
+	return from, longest
+}
+
+// logNetwork tells what the computes made of an instance's port around a moment: the lab is gone when somebody reads of the failure.
+func logNetwork(t *testing.T, around time.Time) {
+	t.Helper()
+	for _, node := range []string{"cmp1", "cmp2"} {
+		t.Logf("on %s:\n%s", node, on(t, node, fmt.Sprintf(`journalctl --no-pager -o short-precise --since @%d -u ovn-controller -u libvirtd | head -n 40 | cut -c8-200`, around.Unix()-10)))
 	}
 }

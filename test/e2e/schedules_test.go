@@ -171,10 +171,14 @@ func together(t *testing.T, vm server) (most func() int) {
 
 // running is how many QEMUs run for the instance.
 func running(vm server) (n int) {
-	all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	for _, file := range all {
-		line, _ := os.ReadFile(file) // nothing if it has ended
-		if bytes.Contains(line, []byte("qemu-system")) && bytes.Contains(line, []byte("\x00-uuid\x00"+vm.ID+"\x00")) {
+	all, _ := filepath.Glob("/proc/[0-9]*")
+	for _, process := range all {
+		// Its program tells of most in one call: there are thousands, five times a second.
+		if program, _ := os.Readlink(process + "/exe"); !strings.Contains(program, "qemu-system") {
+			continue
+		}
+		line, _ := os.ReadFile(process + "/cmdline") // nothing if it has ended
+		if bytes.Contains(line, []byte("\x00-uuid\x00"+vm.ID+"\x00")) {
 			n++
 		}
 	}
