@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # Written by nines: changes are drift and will be undone.
 #
-# nova-compute, with seven things put right that Nova 31 does.
+# nova-compute, with eight things put right that Nova 31 does.
 import functools
 import pkgutil
 import sys
@@ -18,6 +18,7 @@ from nova.objects import instance as instances
 from nova.objects import migration as migrations
 from nova.objects import service
 from nova.virt.libvirt import driver, host, utils
+from oslo_concurrency import processutils
 from oslo_utils import timeutils
 
 # On a compute that is new to the cluster it connects to libvirt before it has said how events are to be heard (_sanity_check_new_host in
@@ -53,6 +54,25 @@ def fetch_kernel(self, context, path, image_id, instance, fallback_from_host=Non
 
 
 driver.LibvirtDriver._try_fetch_image = fetch_kernel
+
+
+# The files that it makes for an instance are left in the kernel's cache. A power cut soon after would take them, and the instance would be in error when its compute
+# is back: a start after a boot makes none anew (_hard_reboot in nova/virt/libvirt/driver.py). They are written out when the instance runs, so it does not wait for that.
+def durably(method):
+    @functools.wraps(method)
+    def synced(*args, **kwargs):
+        made = method(*args, **kwargs)
+        try:
+            processutils.execute("sync", "--file-system", conf.CONF.instances_path)
+        except (OSError, processutils.ProcessExecutionError) as error:  # no reason to end an instance that runs
+            manager.LOG.warning("the files of instances were not written out: %s", error)
+        return made
+
+    return synced
+
+
+for name in "_create_guest_with_network", "post_live_migration_at_destination":
+    setattr(driver.LibvirtDriver, name, durably(getattr(driver.LibvirtDriver, name)))
 
 
 # What is asked of a compute that has died waits for it in the broker. When the compute is back the instance may run, or be about to start, on another one, and nothing in

@@ -37,6 +37,20 @@ class Host:
         return self.uuid
 
 
+class LibvirtDriver:
+    def _create_guest_with_network(self, context):
+        done.append("started")
+        return "guest"
+
+    post_live_migration_at_destination = _create_guest_with_network
+
+
+def execute(*command):
+    done.append(" ".join(command))
+    if len(done) > 2:
+        raise OSError("no memory")
+
+
 def find(things, error):
     def get(context, uuid):
         if uuid not in things:
@@ -46,12 +60,12 @@ def find(things, error):
     return get
 
 
-records, instances, nodes = [], {}, {}
+records, instances, nodes, done = [], {}, {}, []
 parts = {
     "libvirt": dict(virEventRegisterDefaultImpl=lambda: None),
     "nova": dict(),
     "nova.cmd.compute": dict(main=lambda: 0),
-    "nova.conf": dict(CONF=Thing(host="cmp1")),
+    "nova.conf": dict(CONF=Thing(host="cmp1", instances_path="/instances")),
     "nova.context": dict(get_admin_context=lambda read_deleted: None),
     "nova.exception": dict(InstanceNotFound=NotFound, ComputeHostNotFound=NotFound),
     "nova.compute.manager": dict(ComputeManager=ComputeManager, LOG=mock.Mock()),
@@ -60,12 +74,13 @@ parts = {
     "nova.objects.instance": dict(Instance=Thing(get_by_uuid=find(instances, NotFound))),
     "nova.objects.migration": dict(MigrationList=Thing(get_by_filters=lambda context, filters: [r for r in records if r.status in filters["status"]])),
     "nova.objects.service": dict(),
-    "nova.virt.libvirt.driver": dict(LibvirtDriver=type("LibvirtDriver", (), {})),
+    "nova.virt.libvirt.driver": dict(LibvirtDriver=LibvirtDriver),
     "nova.virt.libvirt.host": dict(Host=Host),
     "nova.virt.libvirt.utils": dict(),
     "nova.utils": dict(spawn=lambda work: work()),
     "nova.privsep": dict(sys_admin_pctxt=mock.Mock()),
     "vif_plug_ovs.privsep": dict(vif_plug=mock.Mock()),
+    "oslo_concurrency.processutils": dict(execute=execute, ProcessExecutionError=NotFound),
     "oslo_utils.timeutils": dict(),
 }
 for name, content in parts.items():
@@ -128,3 +143,7 @@ assert ComputeManager().start_instance(None, instances["away"]) is None
 assert ComputeManager().pre_start_hook("service") == "service"
 parts["nova.privsep"]["sys_admin_pctxt"].start.assert_called_once()
 parts["vif_plug_ovs.privsep"]["vif_plug"].start.assert_called_once()
+
+# The files of an instance that has started or arrived are written out. If that fails it runs all the same.
+assert LibvirtDriver()._create_guest_with_network(None) == LibvirtDriver().post_live_migration_at_destination(None) == "guest"
+assert done == ["started", "sync --file-system /instances"] * 2, done
