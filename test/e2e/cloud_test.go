@@ -130,7 +130,8 @@ func smoked(t *testing.T, cluster string) string {
 			Name string `json:"name"`
 		} `json:"kept"`
 	}](t, r.stdout)
-	if !got.OK || len(got.Steps) < 20 || got.Kept.Name == "" {
+	whole := len(got.Steps) >= 20 || os.Getenv(upEnv) != "" // a lab that was made by hand may lack services
+	if !got.OK || !whole || got.Kept.Name == "" {
 		t.Errorf("exit %d, %+v\n%s", r.code, got, tail(r.stderr, 20))
 	}
 	return got.Kept.Name

@@ -47,7 +47,7 @@ func TestComputeSchedules(t *testing.T) {
 func fromVolume(t *testing.T, things string) {
 	for _, words := range []string{
 		"server delete --wait @instance",
-		"volume create --image @image --size 1 @root-volume && until openstack volume show @root-volume -f value -c status | grep -qx available; do sleep 1; done",
+		"volume create --image @image --size 1 @root-volume && until sleep 10 && openstack volume show @root-volume -f value -c status | grep -qx available; do :; done",
 		"server create --wait --volume @root-volume --flavor @flavor --port @port @instance",
 	} {
 		openstack(t, strings.ReplaceAll(words, "@", things))
