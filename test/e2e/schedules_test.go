@@ -48,7 +48,7 @@ func fromVolume(t *testing.T, things string) {
 	for _, words := range []string{
 		"server delete --wait @instance",
 		"volume create --image @image --size 1 @root-volume && until sleep 10 && openstack volume show @root-volume -f value -c status | grep -qx available; do :; done",
-		"server create --wait --volume @root-volume --flavor @flavor --port @port @instance",
+		"server create --wait --volume @root-volume --flavor @flavor --port @port --key-name @key @instance", // without a key it asks for one each second
 	} {
 		openstack(t, strings.ReplaceAll(words, "@", things))
 	}
