@@ -130,8 +130,11 @@ func smoked(t *testing.T, cluster string) string {
 			Name string `json:"name"`
 		} `json:"kept"`
 	}](t, r.stdout)
-	whole := len(got.Steps) >= 20 || os.Getenv(upEnv) != "" // a lab that was made by hand may lack services
-	if !got.OK || !whole || got.Kept.Name == "" {
+	steps := 20
+	if os.Getenv(upEnv) != "" {
+		steps = 19 // a lab that was made by hand may lack Heat
+	}
+	if !got.OK || len(got.Steps) < steps || got.Kept.Name == "" {
 		t.Errorf("exit %d, %+v\n%s", r.code, got, tail(r.stderr, 20))
 	}
 	return got.Kept.Name

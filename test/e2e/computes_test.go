@@ -109,7 +109,7 @@ func recordedOnce(t *testing.T) {
 // openstack runs the ordinary client. The words are those of a shell.
 func openstack(t *testing.T, words string) string {
 	t.Helper()
-	return must(t, 5*time.Minute, "lab", "exec", "--name", labName, "--", "sh", "-c", "openstack "+words)
+	return must(t, 2*time.Minute, "lab", "exec", "--name", labName, "--", "sh", "-c", "openstack "+words)
 }
 
 // server is an instance as the ordinary client lists it.

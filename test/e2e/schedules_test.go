@@ -50,7 +50,8 @@ func fromVolume(t *testing.T, things string) {
 		"volume create --image @image --size 1 @root-volume && until sleep 10 && openstack volume show @root-volume -f value -c status | grep -qx available; do :; done",
 		"server create --wait --volume @root-volume --flavor @flavor --port @port --key-name @key @instance", // without a key it asks for one each second
 	} {
-		openstack(t, strings.ReplaceAll(words, "@", things))
+		// Beside other labs the volume takes longer than a client is given elsewhere.
+		must(t, 5*time.Minute, "lab", "exec", "--name", labName, "--", "sh", "-c", "openstack "+strings.ReplaceAll(words, "@", things))
 	}
 	goesOn(t, things)
 }
